@@ -20,7 +20,7 @@ BUILDS = {
 DEBUG, RELEASE, BOTH = ["debug"], ["release"], ["release", "debug"]
 
 # Patterns for the IDs of Swift tests. The jobs named "others" run whatever no pattern names, so a new test cannot be missed.
-PURE = r"^(ClusterCore|Simulation|TunnelSession|TunnelWire)Tests\."
+PURE = r"^(ClusterCore|Recovery|Simulation|TunnelSession|TunnelWire)Tests\."
 SOCKETS = r"^(Admin|TunnelTransport|Workloads)Tests\."
 SCENARIOS = r"^ScenariosTests\."
 TEST_KIT = r"^TestKitTests\."
@@ -79,6 +79,7 @@ FAST = [
         as_root(system("node_network -m load"), name="loads"),
     ]),
     Suite("paths", "direct links, dialled workers and ordinary Nodes", DEBUG, 1200, [as_root(system("paths"), Load.WAITING)]),
+    Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
         as_root(f"scripts/test-systemd '{UNDER_SYSTEMD}'", Load.WAITING, "services"),
         as_root(system("quick_start -m 'not platforms'"), Load.WAITING, "quick start"),
@@ -131,6 +132,7 @@ LONG = [
     Suite("networks", "real balancers, proxies and other fronts", DEBUG, 1800, [as_root(system("networks"))]),
     Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [Job(system("dashboard"))]),
     Suite("ssh", "ssh, scp and rsync between four systemds", DEBUG, 900, [as_root(system("ssh"))]),
+    Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [as_root(system("life -m long"))]),
     Suite("remedies", "following doctor ends each fault", DEBUG, 3600, [as_root(system("remedies"))]),
     Suite("engines", "both cluster engines, with a real etcd", DEBUG, 1800, [Job(IN_FULL + swift(ENGINES))]),
     Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [

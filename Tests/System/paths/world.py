@@ -3,6 +3,7 @@
 import os
 import re
 import shlex
+import shutil
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -107,6 +108,16 @@ class World:
     def join(self, name, *options):
         self.machine(name, "client").set_up("join", self["c1"].invite(name, *options))
 
+    def lose_disk(self, name):
+        self.children.kill(name)
+        shutil.rmtree(self[name].root)
+
+    def restore(self, name, file):
+        """Returns the JSON of the run that finds the server started."""
+        self[name].setup_command("restore", file, "--yes")
+        self[name].start()
+        return self[name].setup_command("restore", file, "--yes")
+
     def put_node(self, name, address):
         for api in self.apis:
             api.put(kubeapi.NODES, kubeapi.node(name, address))
@@ -118,9 +129,16 @@ class World:
     def type(self, name, *arguments):
         """A command that may fail."""
         machine = self[name]
-        is_setup = arguments[0] in ("init", "join", "leave", "readdress")
+        is_setup = arguments[0] in ("init", "join", "leave", "readdress", "restore")
         place = ["--root", machine.root, "--yes"] if is_setup else ["--socket", machine.admin.path]
+        if arguments[0] == "backup":
+            place = ["--root", machine.root]
         return attempt(*machine.launcher, self.programs / "gotunnelctl", *arguments, *place, timeout=120)
+
+    def must(self, name, *arguments):
+        """For a command without --json."""
+        result = self.type(name, *arguments)
+        assert result.returncode == 0, result
 
     def follow_manual(self, marker):
         terminal = Terminal(self._enter)
@@ -173,8 +191,7 @@ class World:
         wait_for(f"{name} has {count} links", lambda: links() == count)
 
     def upgrade(self, name):
-        result = self.type(name, "upgrade")
-        assert result.returncode == 0, result
+        self.must(name, "upgrade")
 
     @staticmethod
     def listens(name):

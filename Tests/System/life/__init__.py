@@ -1,0 +1,1 @@
+"""A cluster through its accidents: restores, new tokens and outages."""

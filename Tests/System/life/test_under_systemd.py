@@ -1,0 +1,97 @@
+"""All three controllers lose their disks. Each machine has the packages and a systemd of its own."""
+
+import json
+from contextlib import ExitStack
+
+import pytest
+from tunnelkit import kubeapi
+
+from remote.fleet import ctl
+from support import distribution
+from support.processes import run, wait_for
+from support.sandbox import systemd_sandbox
+
+pytestmark = [pytest.mark.root, pytest.mark.long]
+CONTROLLERS = {"c1": "10.0.0.11", "c2": "10.0.0.12", "c3": "10.0.0.13"}
+WORKERS = {"plain": "10.0.0.21", "ephemeral": "10.0.0.22", "dialled": "10.0.0.23", "ordinary": "10.0.0.24"}
+OPTIONS = {"ephemeral": ["--ephemeral", "1h"], "dialled": ["--dial", "10.0.0.23"], "ordinary": ["--node-ip", "10.0.0.24"]}
+
+
+class Lab:
+    def __init__(self, stack, debs, directory):
+        self.debs, self.directory, self.boots = debs, directory, 0
+        self.switch = stack.enter_context(systemd_sandbox())
+        self.switch.run("ip", "link", "add", "lan", "up", "type", "bridge")
+
+    def boot(self, stack, name):
+        machine = stack.enter_context(systemd_sandbox("--writable", "--bind", self.debs))
+        self.boots += 1
+        with self.switch.network():
+            run("ip", "link", "add", f"port{self.boots}", "up", "master", "lan", "type", "veth", "peer", "eth0", "address",
+                f"02:00:00:00:00:{(CONTROLLERS | WORKERS)[name][-2:]}", "netns", machine.init)
+        machine.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)
+        machine.run("sh", "-ec", f"""
+            hostname {name}; ip address add {(CONTROLLERS | WORKERS)[name]}/24 dev eth0; ip link set eth0 up
+            test -e /dev/net/tun || {{ mkdir -p /dev/net; mknod -m 666 /dev/net/tun c 10 200; }}
+            dpkg --force-unsafe-io --install {self.debs}/gotunnel-common_*.deb \
+                {self.debs}/gotunnel-{"server" if name in CONTROLLERS else "client"}_*.deb""", timeout=300)
+        if name in CONTROLLERS:
+            nodes = [distribution.controller_node(*item) for item in CONTROLLERS.items()]
+            with machine.network():
+                distribution.start_apiserver(
+                    self.directory, list(CONTROLLERS.values()), [*nodes, kubeapi.node("ordinary", WORKERS["ordinary"])])
+        return machine
+
+    def add_controllers(self, stack, c1):
+        added = {name: self.boot(stack, name) for name in ("c2", "c3")}
+        for name, machine in added.items():
+            ctl(machine, "join", ctl(c1, "invite", "--controller")["invitation"], "--advertise", CONTROLLERS[name], "--yes")
+        return added
+
+
+def view(controller):
+    """What must be the same after the restore."""
+    return {
+        "cluster": ctl(controller, "status")["cluster"], "enrolled": ctl(controller, "enrolment", "list")["workers"],
+        "workers": {row["name"]: (row["state"], row.get("node_address")) for row in ctl(controller, "workers")},
+        "ports": sorted(json.dumps([row["client"], row["name"], row["port"]]) for row in ctl(controller, "exposures")),
+        "settings": controller.run("gotunnelctl", "settings", "show")}
+
+
+def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
+    with ExitStack() as stack:
+        lab = Lab(stack, debs, directory)
+        workers = {name: lab.boot(stack, name) for name in WORKERS}
+
+        def is_direct():
+            return "plain > ephemeral:" in workers["plain"].run("gotunnelctl", "ping", "ephemeral")
+
+        with ExitStack() as disks:
+            c1 = lab.boot(disks, "c1")
+            c1.path("/run/kubectl").write_text(distribution.kubectl_script(directory, {}))
+            c1.run("sh", "-ec", "chmod +x /run/kubectl; touch /run/admin.yaml; PATH=/run:$PATH "
+                   "gotunnelctl init --kubeconfig /run/admin.yaml --advertise 10.0.0.11 --yes", timeout=120)
+            old = lab.add_controllers(disks, c1) | {"c1": c1}
+            for name, machine in workers.items():
+                ctl(machine, "join", ctl(c1, "invite", name, *OPTIONS.get(name, []))["invitation"], "--yes")
+            for name, port in ("plain", 0), ("dialled", 20500):
+                ctl(workers[name], "expose", 80, "--port", port)
+            wait_for("c1 knows both ports", lambda: len(view(c1)["ports"]) == 2)
+            wait_for("the neighbours link directly", is_direct)
+            before, backup = view(c1), c1.run("gotunnelctl", "backup", "-")
+            assert {state for state, _ in before["workers"].values()} == {"online"}
+            for machine in old.values():
+                machine.run("ip", "link", "delete", "eth0")
+                machine.run("systemctl", "kill", "--signal=KILL", "gotunnel-server")
+
+        c1 = lab.boot(stack, "c1")
+        c1.path("/run/backup").write_text(backup)
+        assert "The cluster is back on c1" in c1.run("sh", "-c", "gotunnelctl restore - < /run/backup", timeout=180)
+        for controller in (c1, *lab.add_controllers(stack, c1).values()):
+            wait_for("the cluster is as it was", lambda controller=controller: view(controller) == before, 90)
+            for _, address in before["workers"].values():
+                wait_for(f"{address} answers", lambda c=controller, address=address: c.run("ping", "-c1", "-W1", address))
+            assert ":20500" in controller.run("ss", "-Hltn")
+        assert ctl(c1, "status")["voters"] == list(CONTROLLERS)
+        wait_for("the servers confirm the direct link", is_direct)
+        assert ctl(workers["plain"], "join", ctl(c1, "invite", "plain", "--replace")["invitation"], "--yes")["changed"]
