@@ -1,7 +1,7 @@
 import Testing
 
 @Suite struct LifeModelTests {
-    @Test(arguments: stride(from: UInt64(0), to: 2_000, by: 500))
+    @Test(arguments: [0, 500, 1_000, 1_500] as [UInt64])
     func randomCommandsDoWhatTheModelSays(firstSeed: UInt64) throws {
         for seed in firstSeed..<firstSeed + 500 {
             var world = try LifeWorld(seed: seed)

@@ -185,12 +185,12 @@ struct LifeWorld {
     private mutating func backUpOrRestore() throws {
         guard let backup = self.backup, self.pick([true, false]) else {
             self.log.append("back up")
-            let file = Backup(of: "c1", state: self.stored, on: Machine(hostName: "c1", usesSystemd: false), at: self.time)
+            let file = ClusterBackup(of: "c1", state: self.stored, on: Machine(hostName: "c1", usesSystemd: false), at: self.time)
             self.backup = (try file.bytes, self.model)
             return
         }
         self.log.append("restore")
-        let (term, state) = (self.stored.term, try Backup(parsing: backup.bytes, name: "backup").state)
+        let (term, state) = (self.stored.term, try ClusterBackup(parsing: backup.bytes, name: "backup").state)
         self.stored = state.restored(as: Voter(name: "c1", id: .random(using: &self.rng)), now: self.time)
         self.model = backup.model
         self.model.voters = ["c1"]

@@ -9,13 +9,13 @@ import TunnelWire
 
 @Suite struct RestoreTests {
     private let own = WireID(high: 1, low: 1)
-    private var backup: Backup
+    private var backup: ClusterBackup
 
     init() {
         var state = StoredState(term: 3, ballot: Ballot(term: 3, sequence: 5), settled: Ballot(term: 3, sequence: 5))
         state.state.cluster = WireID(high: 7, low: 7)
         state.state.voters = VoterSet(epoch: 3, voters: ["c1", "c2", "c3"].map { Voter(name: $0, id: WireID(high: 1, low: 1)) })
-        self.backup = Backup(
+        self.backup = ClusterBackup(
             of: "c1", state: state, on: Machine(hostName: "c1", usesSystemd: false), at: Timestamp(milliseconds: 9))
     }
 
@@ -28,38 +28,41 @@ import TunnelWire
         for index in 0..<bytes.count - 1 {
             var changed = bytes
             changed[index] ^= 2
-            #expect(throws: SetupError.self) { try Backup(parsing: Array(bytes[..<index]), name: "file") }
-            #expect(throws: SetupError.self) { try Backup(parsing: changed, name: "file") }
+            #expect(throws: SetupError.self) { try ClusterBackup(parsing: Array(bytes[..<index]), name: "file") }
+            #expect(throws: SetupError.self) { try ClusterBackup(parsing: changed, name: "file") }
         }
     }
 
     @Test func aCopyThroughWindowsIsRead() throws {
         let text = String(decoding: try self.backup.bytes, as: UTF8.self).replacing("\n", with: "\r\n")
         let wide: [UInt8] = [0xFF, 0xFE] + text.utf8.flatMap { [$0, 0] }
-        #expect(try Backup(parsing: wide, name: "file").state == self.backup.state)
+        #expect(try ClusterBackup(parsing: wide, name: "file").state == self.backup.state)
     }
 
     @Test mutating func aNewerVersionAndAnEscapingPathAreRefused() throws {
         var newer = self.backup
         newer.version = "0.10.0"
-        #expect(self.refusal { try Backup(parsing: newer.bytes, name: "file") }.hasPrefix("file is from version 0.10.0"))
+        let tooNew = self.refusal { try ClusterBackup(parsing: newer.bytes, name: "file") }
+        #expect(tooNew.hasPrefix("file is from version 0.10.0"))
         self.backup.stateDirectory = "/var/lib/../../etc"
-        #expect(self.refusal { try Backup(parsing: self.backup.bytes, name: "file") }.hasPrefix("file has invalid contents"))
+        #expect(
+            self.refusal { try ClusterBackup(parsing: self.backup.bytes, name: "file") }.hasPrefix("file has invalid contents"))
     }
 
     @Test func theMachineMustNotBelongToAnotherOrALivingCluster() {
-        func check(_ change: (inout RestoreDecision) -> Void) -> String {
+        func check(_ expected: String, _ change: (inout RestoreDecision) -> Void) {
             var decision = RestoreDecision(backup: self.backup, local: .init(name: "c1", stored: (self.own, self.backup.state)))
             change(&decision)
-            return self.refusal { try decision.checkMachine() }
+            let result = self.refusal { try decision.checkMachine() }
+            #expect(result.hasPrefix(expected))
         }
-        #expect(check { _ in }.hasPrefix("accepted"))
-        #expect(check { $0.local?.isLed = true }.hasPrefix("the cluster is alive"))
-        #expect(check { $0.local?.stored?.state.state.cluster = self.own }.hasPrefix("this machine belongs to another cluster"))
-        #expect(check { ($0.local, $0.hasOtherSecret) = (nil, true) }.hasPrefix("this machine belongs to another cluster"))
-        #expect(check { $0.local = .init(name: "c2") }.hasPrefix("this machine is the controller c2"))
+        check("accepted") { _ in }
+        check("the cluster is alive") { $0.local?.isLed = true }
+        check("this machine belongs to another cluster") { $0.local?.stored?.state.state.cluster = self.own }
+        check("this machine belongs to another cluster") { ($0.local, $0.hasOtherSecret) = (nil, true) }
+        check("this machine is the controller c2") { $0.local = .init(name: "c2") }
         let alone = VoterSet(epoch: 1, voters: [Voter(name: "c1", id: self.own)])
-        #expect(check { $0.local?.stored?.state.state.voters = alone }.hasPrefix("c1 is the only voter"))
+        check("c1 is the only voter") { $0.local?.stored?.state.state.voters = alone }
     }
 
     @Test func onlyControllersWithoutALeaderLetItGoAhead() {

@@ -90,7 +90,7 @@ struct EnrolmentCommands: AsyncParsableCommand {
         func run() async throws {
             let source = SecretFile(file)
             let bytes: [UInt8] = try source.read(limit: EnrolmentBackup.sizeLimit)
-            guard !Backup.isBackup(bytes) else {
+            guard !ClusterBackup.isBackup(bytes) else {
                 throw Failure("\(source) is from gotunnelctl backup; use gotunnelctl restore", exitCode: 64)
             }
             guard let backup = EnrolmentBackup(parsing: bytes) else {

@@ -48,10 +48,10 @@ package struct Controller: Sendable {
 
     /// Works whether or not the server runs.
     /// - Returns: with the reason why the backup may lack recent changes, if there is one.
-    package func backUp() async throws -> (backup: Backup, doubt: String?) {
+    package func backUp() async throws -> (backup: ClusterBackup, doubt: String?) {
         let status: ServerStatus? = await self.status
         // The state comes first: a secret that it lists as retired must not be the latest of the files.
-        let backup: Backup = try self.backup(of: await self.state(reaching: status?.committed))
+        let backup: ClusterBackup = try self.backup(of: await self.state(reaching: status?.committed))
         let isCurrent: Bool = status?.leader != nil || backup.state.voters.voters.map(\.name) == [self.settings.name]
         let cause: String = status == nil ? "is not running" : "has no leader"
         return (backup, isCurrent ? nil : "\(self.settings.name) \(cause), so another controller may have later changes")
@@ -77,9 +77,9 @@ package struct Controller: Sendable {
         }
     }
 
-    func backup(of state: StoredState) throws -> Backup {
+    func backup(of state: StoredState) throws -> ClusterBackup {
         let directory: String = Self.absolute(self.settings.stateDirectory)
-        var backup = Backup(of: self.settings.name, state: state, on: self.existing.machine, at: .now())
+        var backup = ClusterBackup(of: self.settings.name, state: state, on: self.existing.machine, at: .now())
         (backup.stateDirectory, backup.adminSocket) = (directory, Self.absolute(self.settings.admin.socket))
         backup.files = try ControllerFiles.collect(self.existing, stateDirectory: directory)
         let configured: [Token] = try (self.settings.cluster?.secrets ?? []).map {

@@ -10,15 +10,15 @@ enum ControllerFiles {
     /// Against a loop of symbolic links.
     private static let depthLimit: Int = 8
     /// In bytes. Base64 makes the backup a third larger.
-    private static let sizeLimit: Int = Backup.sizeLimit / 2
+    private static let sizeLimit: Int = ClusterBackup.sizeLimit / 2
 
-    static func collect(_ existing: Installation, stateDirectory: String) throws -> [Backup.File] {
+    static func collect(_ existing: Installation, stateDirectory: String) throws -> [ClusterBackup.File] {
         let machine: Machine = existing.machine
         let units: String = machine.path("/etc/systemd/system/\(machine.unit(of: .server)).service.d")
         let paths: [String] =
             try Self.paths(in: machine.configurationDirectory, except: Self.isNotConfiguration) + Self.paths(in: units)
             + existing.namedPaths + Self.paths(in: stateDirectory, except: Self.isNotState)
-        var (files, size): ([Backup.File], Int) = ([], 0)
+        var (files, size): ([ClusterBackup.File], Int) = ([], 0)
         for path in Set(paths).sorted() {
             guard let file = try Self.read(path) else { continue }
             files.append(file)
@@ -59,20 +59,21 @@ enum ControllerFiles {
     }
 
     /// Nil for anything but a regular file, and for an earlier backup.
-    private static func read(_ path: String) throws -> Backup.File? {
+    private static func read(_ path: String) throws -> ClusterBackup.File? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-            let file = try StateFile.read(path, as: .open, maximumSize: Backup.sizeLimit), !Backup.isBackup(file.bytes)
+            let file = try StateFile.read(path, as: .open, maximumSize: ClusterBackup.sizeLimit),
+            !ClusterBackup.isBackup(file.bytes)
         else { return nil }
-        return Backup.File(
+        return ClusterBackup.File(
             path: path, mode: status.st_mode & 0o777, owner: getpwuid(status.st_uid).map { String(cString: $0.pointee.pw_name) },
             group: getgrgid(status.st_gid).map { String(cString: $0.pointee.gr_name) }, contents: Data(file.bytes))
     }
 
     /// A file that exists is newer than the backup, and stays.
-    static func steps(adding file: Backup.File) -> [Step] {
+    static func steps(adding file: ClusterBackup.File) -> [Step] {
         let summary: String = "write \(file.path)"
-        if let present = try? StateFile.read(file.path, as: .open, maximumSize: Backup.sizeLimit) {
+        if let present = try? StateFile.read(file.path, as: .open, maximumSize: ClusterBackup.sizeLimit) {
             let outcome: Outcome = Data(present.bytes) == file.contents ? .unchanged : .skipped("kept the existing file")
             return [.task(summary) { outcome }]
         }

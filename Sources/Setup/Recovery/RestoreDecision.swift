@@ -15,7 +15,7 @@ struct RestoreDecision {
         var isLed: Bool = false
     }
 
-    let backup: Backup
+    let backup: ClusterBackup
     var local: Local?
     /// Whether the machine's cluster secret differs from the backup's.
     var hasOtherSecret: Bool = false

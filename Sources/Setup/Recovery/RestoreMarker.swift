@@ -10,7 +10,7 @@ struct RestoreMarker: Sendable {
     private let backup: String
 
     /// - Parameter backup: the one that the operator has named.
-    init(_ backup: Backup, in directory: String) {
+    init(_ backup: ClusterBackup, in directory: String) {
         self.path = "\(directory)/\(Self.fileName)"
         self.backup = "\(backup.time)"
     }

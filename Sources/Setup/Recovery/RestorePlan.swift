@@ -12,7 +12,7 @@ import TunnelWire
 /// reads. `cluster.state` is written last, so an interrupted run leaves a machine that is still without a cluster.
 package struct RestorePlan: Sendable {
     /// With this machine's own identity and files, if it has kept its state.
-    package let backup: Backup
+    package let backup: ClusterBackup
     /// Nothing of the file is needed, because this controller's own state is at least as recent.
     package private(set) var usesOwnState: Bool = false
     /// Empty if an earlier run has come this far.
@@ -20,7 +20,7 @@ package struct RestorePlan: Sendable {
     let marker: RestoreMarker
 
     /// - Parameter controller: nil if the machine has no server's configuration.
-    package init(_ file: Backup, over existing: Installation, controller: Controller?) async throws {
+    package init(_ file: ClusterBackup, over existing: Installation, controller: Controller?) async throws {
         let (machine, file) = (existing.machine, file.moved(to: existing.machine))
         let directory: String = controller?.settings.stateDirectory ?? file.stateDirectory
         self.marker = RestoreMarker(file, in: directory)
@@ -28,13 +28,13 @@ package struct RestorePlan: Sendable {
         decision.hasOtherSecret =
             existing.secret.map { $0 != file.text(at: existing.secretPath)?.filter { !$0.isWhitespace } } ?? false
         guard decision.local?.stored.map({ [marker] in marker.covers(voter: $0.id) }) != true else {
-            var resumed: Backup = file
+            var resumed: ClusterBackup = file
             resumed.controller = controller?.settings.name ?? file.controller
             self.backup = resumed
             return
         }
         try decision.checkMachine()
-        var backup: Backup = try (decision.local?.stored == nil ? nil : controller?.backup(of: decision.state)) ?? file
+        var backup: ClusterBackup = try (decision.local?.stored == nil ? nil : controller?.backup(of: decision.state)) ?? file
         (backup.time, backup.addresses) = (file.time, Set(backup.addresses + file.addresses).sorted())
         (self.backup, self.usesOwnState) = (backup, decision.usesOwnState)
         let consequences: [String] = try decision.consequences(with: await backup.survivors(waitingForLeader: true))
@@ -47,11 +47,11 @@ package struct RestorePlan: Sendable {
             self.steps.append(.stop(.server, socket: controller.settings.admin.socket, stateDirectory: directory))
         }
         let prefix: String = backup.stateDirectory + "/"
-        var state: [Backup.File] = []
+        var state: [ClusterBackup.File] = []
         if decision.local?.stored == nil {
             // The configuration comes last: with it, a repeated run expects the files that it names.
-            let files: [Backup.File] = backup.files.filter { !$0.path.hasPrefix(prefix) }
-            let isLast: (Backup.File) -> Bool = { $0.path == existing.configurationPath }
+            let files: [ClusterBackup.File] = backup.files.filter { !$0.path.hasPrefix(prefix) }
+            let isLast: (ClusterBackup.File) -> Bool = { $0.path == existing.configurationPath }
             self.steps.append(.directory(machine.secretsDirectory, mode: 0o700))
             self.steps += (files.filter { !isLast($0) } + files.filter(isLast)).flatMap(ControllerFiles.steps)
             state = backup.files.filter { $0.path.hasPrefix(prefix) }
@@ -75,7 +75,7 @@ package struct RestorePlan: Sendable {
     }
 
     private static func install(
-        _ backup: Backup, with files: [Backup.File], in directory: String, _ marker: RestoreMarker
+        _ backup: ClusterBackup, with files: [ClusterBackup.File], in directory: String, _ marker: RestoreMarker
     ) throws -> Outcome {
         guard let lock = try StateLock.acquire(directory: directory) else {
             throw SetupError(.temporary, "a server still uses \(directory); stop it, then repeat this command")
@@ -86,7 +86,7 @@ package struct RestorePlan: Sendable {
             try StateFile.write(Array(file.contents), to: file.path, mode: file.mode & 0o777)
         }
         let path: String = "\(directory)/cluster.state"
-        if let old = try StateFile.read(path, as: .open, maximumSize: Backup.sizeLimit) {
+        if let old = try StateFile.read(path, as: .open, maximumSize: ClusterBackup.sizeLimit) {
             try StateFile.write(old.bytes, to: "\(path).saved", mode: 0o600)
         }
         var rng = SystemRandomNumberGenerator()

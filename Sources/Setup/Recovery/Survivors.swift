@@ -21,7 +21,7 @@ struct Survivor: Equatable, Sendable {
     let leader: Leader
 }
 
-extension Backup {
+extension ClusterBackup {
     /// Longer than an election takes with either engine.
     private static let electionTime: Duration = .seconds(7)
 

@@ -33,7 +33,8 @@ struct BackupCommand: AsyncParsableCommand {
             throw SetupError(.configuration, "there is no \(existing.configurationPath); run this on a controller")
         }
         let ((backup, doubt), target) = (try await controller.backUp(), SecretFile(file))
-        if !force, let old = target.present(limit: Backup.sizeLimit).flatMap({ try? Backup(parsing: $0, name: file) }),
+        if !force,
+            let old = target.present(limit: ClusterBackup.sizeLimit).flatMap({ try? ClusterBackup(parsing: $0, name: file) }),
             old.state.cluster != backup.state.cluster
         {
             throw SetupError(
@@ -65,7 +66,7 @@ struct Restore: MachineCommand {
     func run() async throws {
         let source = SecretFile(file)
         let before: Installation = try await options.inspect(.server)
-        let backup = try Backup(parsing: source.read(limit: Backup.sizeLimit), name: "\(source)")
+        let backup = try ClusterBackup(parsing: source.read(limit: ClusterBackup.sizeLimit), name: "\(source)")
         let startCommand: String? = try before.startCommand()
         let plan = try await RestorePlan(backup, over: before, controller: Controller(before))
         let report = SetupReport(options)

@@ -1,9 +1,9 @@
 import FoundationEssentials
 import Provisioning
 
-extension Backup {
+extension ClusterBackup {
     /// For a machine with another `--root`, which the configuration spells out.
-    package func moved(to machine: Machine) -> Backup {
+    package func moved(to machine: Machine) -> ClusterBackup {
         guard machine.root != self.root else { return self }
         let source = Machine(root: self.root, hostName: "", usesSystemd: false)
         let places: [String] = [
@@ -19,7 +19,7 @@ extension Backup {
             }
             return result
         }
-        var moved: Backup = self
+        var moved: ClusterBackup = self
         (moved.root, moved.stateDirectory, moved.adminSocket) = (machine.root, move(self.stateDirectory), move(self.adminSocket))
         let configuration: String = self.text(at: source.configuration(of: .server)) ?? ""
         moved.files = self.files.map { file in

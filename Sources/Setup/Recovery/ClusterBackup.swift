@@ -9,7 +9,7 @@ import Support
 /// All that a cluster is, as one controller has it: the replicated state, and that controller's files.
 ///
 /// The file has two lines: `gotunnel backup FORMAT SHA256`, and the JSON that the checksum covers.
-package struct Backup: Codable, Sendable {
+package struct ClusterBackup: Codable, Sendable {
     package struct File: Codable, Sendable, Equatable {
         package var path: String
         var mode: UInt32
