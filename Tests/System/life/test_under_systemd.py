@@ -1,7 +1,7 @@
 """All three controllers lose their disks. Each machine has the packages and a systemd of its own."""
 
-import json
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 from tunnelkit import kubeapi
@@ -11,7 +11,7 @@ from support import distribution
 from support.processes import run, wait_for
 from support.sandbox import systemd_sandbox
 
-pytestmark = [pytest.mark.root, pytest.mark.long]
+pytestmark = [pytest.mark.root, pytest.mark.long, pytest.mark.needs("socat", "ping")]
 CONTROLLERS = {"c1": "10.0.0.11", "c2": "10.0.0.12", "c3": "10.0.0.13"}
 WORKERS = {"plain": "10.0.0.21", "ephemeral": "10.0.0.22", "dialled": "10.0.0.23", "ordinary": "10.0.0.24"}
 OPTIONS = {"ephemeral": ["--ephemeral", "1h"], "dialled": ["--dial", "10.0.0.23"], "ordinary": ["--node-ip", "10.0.0.24"]}
@@ -54,7 +54,7 @@ def view(controller):
     return {
         "cluster": ctl(controller, "status")["cluster"], "enrolled": ctl(controller, "enrolment", "list")["workers"],
         "workers": {row["name"]: (row["state"], row.get("node_address")) for row in ctl(controller, "workers")},
-        "ports": sorted(json.dumps([row["client"], row["name"], row["port"]]) for row in ctl(controller, "exposures")),
+        "ports": {row["client"]: row["port"] for row in ctl(controller, "exposures") if row["port"]},
         "settings": controller.run("gotunnelctl", "settings", "show")}
 
 
@@ -75,6 +75,7 @@ def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
             for name, machine in workers.items():
                 ctl(machine, "join", ctl(c1, "invite", name, *OPTIONS.get(name, []))["invitation"], "--yes")
             for name, port in ("plain", 0), ("dialled", 20500):
+                workers[name].run("systemd-run", "socat", "TCP-LISTEN:80,fork,reuseaddr", "EXEC:hostname")
                 ctl(workers[name], "expose", 80, "--port", port)
             wait_for("c1 knows both ports", lambda: len(view(c1)["ports"]) == 2)
             wait_for("the neighbours link directly", is_direct)
@@ -90,8 +91,10 @@ def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
         for controller in (c1, *lab.add_controllers(stack, c1).values()):
             wait_for("the cluster is as it was", lambda controller=controller: view(controller) == before, 90)
             for _, address in before["workers"].values():
-                wait_for(f"{address} answers", lambda c=controller, address=address: c.run("ping", "-c1", "-W1", address))
-            assert ":20500" in controller.run("ss", "-Hltn")
+                wait_for(f"{address} answers", partial(controller.run, "ping", "-c1", "-W1", address))
+            for name, port in before["ports"].items():
+                ask = partial(controller.run, "socat", "-u", f"TCP:127.0.0.1:{port}", "-")
+                assert wait_for(f"port {port} answers", ask) == f"{name}\n"
         assert ctl(c1, "status")["voters"] == list(CONTROLLERS)
         wait_for("the servers confirm the direct link", is_direct)
         assert ctl(workers["plain"], "join", ctl(c1, "invite", "plain", "--replace")["invitation"], "--yes")["changed"]
