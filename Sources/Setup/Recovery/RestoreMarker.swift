@@ -15,10 +15,17 @@ struct RestoreMarker: Sendable {
         self.backup = "\(backup.time)"
     }
 
-    func write(voter: WireID) throws { try StateFile.write(Array(self.text(voter).utf8), to: self.path, mode: 0o600) }
+    func write(voter: WireID, usesOwnState: Bool) throws {
+        try StateFile.write(Array(self.text(voter, usesOwnState).utf8), to: self.path, mode: 0o600)
+    }
 
-    /// Whether the state with this voter id comes from a restore of the same backup.
-    func covers(voter: WireID) -> Bool { (try? StateFile.read(self.path))?.text == self.text(voter) }
+    /// Nil unless the state with this voter id comes from a restore of the same backup.
+    func usedOwnState(voter: WireID) -> Bool? {
+        let stored: String? = (try? StateFile.read(self.path))?.text
+        return [true, false].first { self.text(voter, $0) == stored }
+    }
 
-    private func text(_ voter: WireID) -> String { "\(self.backup) \(voter)\n" }
+    private func text(_ voter: WireID, _ usesOwnState: Bool) -> String {
+        "\(self.backup) \(voter) \(usesOwnState ? "own" : "backup")\n"
+    }
 }

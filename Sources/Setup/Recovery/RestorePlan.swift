@@ -27,10 +27,10 @@ package struct RestorePlan: Sendable {
         var decision = RestoreDecision(backup: file, local: await Self.local(controller))
         decision.hasOtherSecret =
             existing.secret.map { $0 != file.text(at: existing.secretPath)?.filter { !$0.isWhitespace } } ?? false
-        guard decision.local?.stored.map({ [marker] in marker.covers(voter: $0.id) }) != true else {
+        if let id = decision.local?.stored?.id, let usedOwnState = self.marker.usedOwnState(voter: id) {
             var resumed: ClusterBackup = file
             resumed.controller = controller?.settings.name ?? file.controller
-            self.backup = resumed
+            (self.backup, self.usesOwnState) = (resumed, usedOwnState)
             return
         }
         try decision.checkMachine()
@@ -59,8 +59,8 @@ package struct RestorePlan: Sendable {
         }
         self.steps += [
             .directory(directory, mode: 0o700),
-            .task("write the cluster's state to \(directory)") { [marker, backup, state] in
-                try Self.install(backup, with: state, in: directory, marker)
+            .task("write the cluster's state to \(directory)") { [marker, backup, state, usesOwnState] in
+                try Self.install(backup, with: state, in: directory) { try marker.write(voter: $0, usesOwnState: usesOwnState) }
             },
         ]
     }
@@ -75,7 +75,7 @@ package struct RestorePlan: Sendable {
     }
 
     private static func install(
-        _ backup: ClusterBackup, with files: [ClusterBackup.File], in directory: String, _ marker: RestoreMarker
+        _ backup: ClusterBackup, with files: [ClusterBackup.File], in directory: String, mark: (_ voter: WireID) throws -> Void
     ) throws -> Outcome {
         guard let lock = try StateLock.acquire(directory: directory) else {
             throw SetupError(.temporary, "a server still uses \(directory); stop it, then repeat this command")
@@ -92,7 +92,7 @@ package struct RestorePlan: Sendable {
         var rng = SystemRandomNumberGenerator()
         let installation: InstallationID = try .loadOrCreate(directory: directory, using: &rng)
         let voter = Voter(name: backup.controller, id: .random(using: &rng))
-        try marker.write(voter: voter.id)
+        try mark(voter.id)
         try ClusterFile(directory: directory, name: voter.name, installation: WireID(bytes: installation.bytes) ?? voter.id)
             .write(backup.state.restored(as: voter, now: .now()), id: voter.id)
         try ControllerFiles.giveContents(toOwnerOf: directory)
