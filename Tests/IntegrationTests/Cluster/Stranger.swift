@@ -66,7 +66,9 @@ struct Stranger: Sendable {
         #expect(theirs.contains("WARNING") && (isKnown || theirs.contains("reason=\(cause) ")), "\(theirs)")
         #expect(own.isRunning, "expected it to serve its clients and to try again")
         let status = try await server.admin.status()
-        #expect(status["peers"].items.isEmpty && status["ready"].bool == true, "\(status)")
+        // The refused address is listed once the status has been refreshed.
+        #expect(status["peers"].items.allSatisfy { $0["state"].text == "unlinked" }, "\(status)")
+        #expect(status["ready"].bool == true, "\(status)")
         #expect(status["role"].text != "follower" || status["leader"] == .null, "\(status)")
         for member in group.servers where member !== server && group.deployment.process(member.name) != nil {
             let known = try await member.admin.status()["peers"].items
