@@ -38,12 +38,23 @@ package struct Installation: Sendable {
         let others: [Installation] = machine.clients.filter { role == .server || $0.instance != machine.instance }.compactMap {
             try? Self.read(.client, on: $0)
         }
-        found.otherListeners = OtherListeners(
-            others + (role == .client ? [try? Self.read(.server, on: machine)].compactMap(\.self) : []))
+        let server: Installation? = role == .client ? try? Self.read(.server, on: machine) : nil
+        found.otherListeners.listeners = (others + [server]).compactMap { $0?.listener }
         guard role == .client else { return found }
         found.otherPassivePort = others.compactMap(\.passiveAddress).first?.port
         if !found.isNode { found.nodeOwner = others.first(where: \.isNode)?.machine.unit(of: .client) }
         return found
+    }
+
+    /// Where the daemon listens, or would once direct links are on.
+    private var listener: (unit: String, address: HostPort)? {
+        let settings: CheckedSettings? = configuration.flatMap {
+            try? SettingsLoader.check(text: $0, name: configurationPath, dropIns: dropIns, in: .current(environment: [:]))
+        }
+        let address: HostPort? =
+            role == .server
+            ? settings?.server?.address : settings?.client.flatMap { $0.isPassive || $0.allowsDirectLinks ? $0.listen : nil }
+        return address.map { (machine.unit(of: role), $0) }
     }
 
     private var isNode: Bool {
