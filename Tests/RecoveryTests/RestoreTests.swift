@@ -39,6 +39,11 @@ import TunnelWire
         #expect(try ClusterBackup(parsing: wide, name: "file").state == self.backup.state)
     }
 
+    @Test func trailingSpacesAreIgnored() throws {
+        let text = String(decoding: try self.backup.bytes, as: UTF8.self).replacing("\n", with: "  \n")
+        #expect(try ClusterBackup(parsing: Array(text.utf8), name: "file").state == self.backup.state)
+    }
+
     @Test mutating func aNewerVersionAndAnEscapingPathAreRefused() throws {
         var newer = self.backup
         newer.version = "0.10.0"

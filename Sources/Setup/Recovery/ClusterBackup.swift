@@ -70,7 +70,7 @@ package struct ClusterBackup: Codable, Sendable {
         }
     }
 
-    /// Accepts the encodings and line endings that a copy through Windows leaves.
+    /// Accepts the encodings and line endings that a copy through Windows leaves, and trailing spaces.
     /// - Parameter name: of the file, for the message.
     package init(parsing bytes: [UInt8], name: String) throws(SetupError) {
         func refusal(_ reason: String) -> SetupError { SetupError(.usage, "\(name) \(reason)") }
@@ -85,11 +85,12 @@ package struct ClusterBackup: Codable, Sendable {
         if let format = header.dropFirst(2).first.flatMap({ Int($0) }), format > Self.format {
             throw refusal("has format \(format), which is of a newer version than \(Version.current); upgrade gotunnel first")
         }
-        guard lines.count >= 2, header.count == 4, header[3] == Digest.sha256Text(lines[1]) else {
+        var body = Data(lines.dropFirst().first ?? [])
+        while body.last == UInt8(ascii: " ") { body.removeLast() }
+        guard header.count == 4, header[3] == Digest.sha256Text(body) else {
             throw refusal("is truncated or damaged (checksum mismatch); use another copy")
         }
         struct Origin: Decodable { let version: String }
-        let body = Data(lines[1])
         if let version = (try? JSONDecoder().decode(Origin.self, from: body))?.version, Self.isNewer(version) {
             throw refusal(
                 "is from version \(PrintableText.clean(version, limit: 20)), and this is \(Version.current); upgrade gotunnel first"
