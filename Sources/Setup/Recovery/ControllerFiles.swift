@@ -93,7 +93,7 @@ enum ControllerFiles {
     static func giveContents(toOwnerOf directory: String) throws {
         var status = stat()
         guard geteuid() == 0, stat(directory, &status) == 0 else { return }
-        for path in try Self.paths(in: directory) where lchown(path, status.st_uid, status.st_gid) != 0 {
+        for path in try Self.paths(in: directory) where lchown(path, status.st_uid, status.st_gid) != 0 && errno != ENOENT {
             throw SetupError(.unavailable, "cannot change the owner of \(path): \(String(cString: strerror(errno)))")
         }
     }

@@ -15,7 +15,6 @@ package struct RestorePlan: Sendable {
     package let backup: ClusterBackup
     /// Nothing of the file is needed, because this controller's own state is at least as recent.
     package private(set) var usesOwnState: Bool = false
-    /// Empty if an earlier run has come this far.
     package private(set) var steps: [Step] = []
     let marker: RestoreMarker
 
@@ -31,6 +30,13 @@ package struct RestorePlan: Sendable {
             var resumed: ClusterBackup = file
             resumed.controller = controller?.settings.name ?? file.controller
             (self.backup, self.usesOwnState) = (resumed, usedOwnState)
+            // The earlier run may have ended just after it wrote the state, which the service then cannot read.
+            self.steps = [
+                .task("check the owner of the files in \(directory)") {
+                    try ControllerFiles.giveContents(toOwnerOf: directory)
+                    return .verified
+                }
+            ]
             return
         }
         try decision.checkMachine()

@@ -65,6 +65,17 @@ def test_a_bad_backup_and_a_living_cluster_are_refused(world):
     assert files(new) == before
 
 
+def test_a_repeated_restore_gives_the_state_to_the_service(world):
+    set_up(world, SERVERS[:1])
+    file, state = back_up(world), world["c1"].state
+    world.lose_disk("c1")
+    assert world.type("c1", "restore", file).returncode == 0
+    # As after an interruption between the last write and the change of owner.
+    shutil.chown(state, "nobody")
+    assert world.type("c1", "restore", file).returncode == 0
+    assert (state / "cluster.state").owner() == "nobody"
+
+
 def test_a_lost_majority_twice(world):
     set_up(world, SERVERS)
     cluster, address = world["c1"].ctl("status")["cluster"], world.node("w1")
