@@ -102,7 +102,9 @@ extension Integration {
                 let (up, down) = (String(repeating: "u", count: 300_000), String(repeating: "d", count: 1 << 20))
                 let request = try pair.folder.write("request", "CONNECT localhost:\(target.port) HTTP/1.1\r\n\r\n\(up)")
                 let caller = ["openssl", "s_client", "-quiet", "-connect", "127.0.0.1:\(port)"]
-                #expect(try await Command.result(of: caller, inputFile: request).errors.contains("alert certificate required"))
+                // Without input: a caller that is still writing may fail on the reset before it has read the alert.
+                let refused = try await Command.result(of: caller, inputFile: "/dev/null")
+                #expect(refused.errors.contains("alert certificate required"), "\(refused)")
                 async let result = Command.result(
                     of: caller + ["-cert", "\(pki)/client-api.crt", "-key", "\(pki)/client-api.key"], inputFile: request)
                 let far = try await target.accept()
