@@ -42,7 +42,9 @@ struct Stop: MachineCommand {
             do {
                 return try await request()
             } catch let error as AdminClientError where error.status == 503 || (error.status == nil && error.exitCode == 69) {
-                guard let process, Self.isAlive(process), ContinuousClock.now < end else { throw error }
+                // The listening socket outlasts the exec that resets a request.
+                let isRunning: Bool = process.map(Self.isAlive) ?? ((try? self.connection.client.checkSocket()) != nil)
+                guard isRunning, ContinuousClock.now < end else { throw error }
                 try await Task.sleep(for: .milliseconds(100))
             }
         }

@@ -142,6 +142,25 @@ extension Integration {
             }
         }
 
+        /// An upgrade's exec closes the connections that the old program has accepted.
+        @Test func aStopRepeatsARequestThatIsCutOff() async throws {
+            try await TunnelPair.with(waits: false) { pair in
+                try await pair.startServer()
+                let path = pair.folder["front.sock"]
+                let front = try await TestListener.start(unix: path)
+                async let stop = Command.result(of: [Programs.ctl, "stop", "--socket", path], within: .seconds(40))
+                var request = try await front.accept()
+                // The program probes the socket first.
+                while (try? await request.read(1)) == nil { request = try await front.accept() }
+                try #require(rename(pair.serverAdmin.socket, path) == 0)
+                try await request.close()
+                let result = try await stop
+                #expect(result.end == .exit(0), "\(result)")
+                #expect(try await pair.server.exit(within: .seconds(5)) == .exit(0))
+                await front.stop()
+            }
+        }
+
         /// A reload ends what is no longer allowed, and so must any other way of applying the new configuration.
         @Test(arguments: ["{\"worker-*\": {services: [two]}}", "{\"other-*\": {services: [one]}}"])
         func whatIsAllowedNoLongerEnds(policy: String) async throws {

@@ -238,7 +238,8 @@ final class TestListener: Sendable {
         (self.incoming, self.source) = stream
     }
 
-    static func start(port: Int? = nil, receiveBuffer: Int? = nil) async throws -> TestListener {
+    /// - Parameter unix: a path to listen at instead of a port.
+    static func start(port: Int? = nil, unix: String? = nil, receiveBuffer: Int? = nil) async throws -> TestListener {
         let stream = AsyncStream.makeStream(of: TestConnection.self, bufferingPolicy: .bufferingNewest(1_024))
         var bootstrap = ServerBootstrap(group: testLoops)
             .serverChannelOption(.backlog, value: 1_024)
@@ -247,6 +248,7 @@ final class TestListener: Sendable {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { TestConnection.wrap($0).map { _ = stream.continuation.yield($0) } }
         if let receiveBuffer { bootstrap = bootstrap.serverChannelOption(.socketOption(.so_rcvbuf), value: receiveBuffer) }
+        if let unix { return TestListener(port: 0, listener: try await bootstrap.bind(unixDomainSocketPath: unix).get(), stream) }
         let port = try port ?? Ports.free()
         let listener = try await bootstrap.bind(host: "127.0.0.1", port: port).get()
         return TestListener(port: port, listener: listener, stream)
