@@ -1,9 +1,11 @@
 // Load generator and backend of the benchmarks; no dependencies. bench/load*.c are one program.
 //
-//   load serve ADDRESS                               the backend of every mode below
+//   load serve ADDRESS                               the backend of the modes that use TCP
 //   load pump ADDRESS up|down STREAMS SECONDS        bulk: how many bytes a second
 //   load pingpong ADDRESS SECONDS                    one byte there and back: round trips in microseconds
 //   load steady ADDRESS RATE SECONDS                 the same RATE times a second, each timed from when it was due
+//   load call ADDRESS RATE SECONDS                   RATE datagrams a second there and back: round trips, and how many
+//   load echo ADDRESS                                the backend of `call`
 //   load cells ADDRESS HEAD_START SECONDS            pings and bulk in one TCP connection; bulk has a head start
 //   load connect ADDRESS CONCURRENCY SECONDS         connect, one byte there and back, close: connections a second
 //   load idle ADDRESS STREAMS                        holds connections open, says "ready", until its input ends
@@ -51,6 +53,8 @@ static int usage(void) {
           "       load pump ADDRESS up|down STREAMS SECONDS\n"
           "       load pingpong ADDRESS SECONDS\n"
           "       load steady ADDRESS RATE SECONDS\n"
+          "       load call ADDRESS RATE SECONDS\n"
+          "       load echo ADDRESS\n"
           "       load cells ADDRESS HEAD_START SECONDS\n"
           "       load connect ADDRESS CONCURRENCY SECONDS\n"
           "       load idle ADDRESS STREAMS\n"
@@ -70,6 +74,8 @@ int main(int count, char **words) {
     if (strcmp(mode, "pump") == 0 && count == 6) return pump(address, words[3], atoi(words[4]), atof(words[5]));
     if (strcmp(mode, "pingpong") == 0 && count == 4) return pingpong(address, atof(words[3]));
     if (strcmp(mode, "steady") == 0 && count == 5) return steady(address, atof(words[3]), atof(words[4]));
+    if (strcmp(mode, "call") == 0 && count == 5) return call(address, atof(words[3]), atof(words[4]));
+    if (strcmp(mode, "echo") == 0 && count == 3) echo_datagrams(address);
     if (strcmp(mode, "cells") == 0 && count == 5) return cells(address, atof(words[3]), atof(words[4]));
     if (strcmp(mode, "connect") == 0 && count == 5) return connect_loop(address, atoi(words[3]), atof(words[4]));
     if (strcmp(mode, "idle") == 0 && count == 4) return idle(address, atoi(words[3]));

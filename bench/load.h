@@ -65,6 +65,8 @@ _Noreturn void serve(struct sockaddr_in address);
 int pump(struct sockaddr_in target, const char *direction, int streams, double seconds);
 int pingpong(struct sockaddr_in target, double seconds);
 int steady(struct sockaddr_in target, double rate, double seconds);
+int call(struct sockaddr_in target, double rate, double seconds);
+_Noreturn void echo_datagrams(struct sockaddr_in address);
 int cells(struct sockaddr_in target, double head_start, double seconds);
 int connect_loop(struct sockaddr_in target, int concurrency, double seconds);
 int idle(struct sockaddr_in target, int streams);

@@ -3,7 +3,7 @@
 import statistics
 from dataclasses import dataclass
 
-from . import cable
+from . import cable, pod_loss
 from .results import StageResults
 
 RESUME_MS = 50
@@ -54,6 +54,11 @@ def _goals() -> tuple[Goal, ...]:
         Goal("bulk down, long path, to plain TCP", "long_mbit", 0.9, 0.7, at_least=True),
         Goal("packets, clean path, to wireguard-go", "packets1_mbit", 2, 1.5, at_least=True),
         Goal("VXLAN, clean path, to wireguard-go", "overlay_controller_mbit", 2, 2, at_least=True),
+        # Without loss both tunnels fill the line, and their headers decide.
+        *(Goal(f"pods' downloads, {loss} % loss, to wireguard-go", f"podloss{loss}_mbit", 1, 0.95, at_least=True)
+          for loss in pod_loss.LOSS_PERCENTS),
+        *(Goal(f"pod's request, {loss} % loss, to plain TCP", f"podloss{loss}_to_plain", 1.1, 1.25, of_ratio=False)
+          for loss in pod_loss.LOSS_PERCENTS),
         *(Goal(f"Mbit/s of packets, 0.5 % loss, {count} at once", f"packetloss{count}_mbit", 70, 70, at_least=True, of_ratio=False)
           for count in (1, 8)),
         *(Goal(f"bulk {way}, OpenSSL to BoringSSL", f"tls_{way}1_gbit", 0.85, 0.85, at_least=True) for way in ("up", "down")),

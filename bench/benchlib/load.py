@@ -2,7 +2,7 @@
 
 import json
 import subprocess
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Iterator
@@ -48,7 +48,7 @@ class Load:
         """The words that run it."""
         return [*self.within, self.program, *arguments]
 
-    def started(self, *arguments):
+    def started(self, *arguments) -> AbstractContextManager[subprocess.Popen]:
         """The program beside what is in the `with` block; see `result_of`."""
         return started(self.command(*arguments))
 

@@ -15,11 +15,13 @@ from .measure import OURS, Figure, Measure, Site, Stage
 from .packet_tunnels import BACKEND_PORT, Host, Tunnel, obstacle, start_gotunnel, start_openvpn, start_wireguard, succeeds
 from .routes import start_raw_backend
 
+WIREGUARD: str = "wireguard-go"
 STARTERS: dict[str, Callable[[Site, Sequence[Host]], Tunnel]] = {
-    "OpenVPN": start_openvpn, "wireguard-go": start_wireguard, "no offload": partial(start_gotunnel, offload="off"),
-    OURS: start_gotunnel}
+    "OpenVPN": start_openvpn, WIREGUARD: start_wireguard, "no offload": partial(start_gotunnel, offload="off"),
+    "padded": partial(start_gotunnel, offload="padded"), OURS: start_gotunnel}
+"""`padded` writes as gotunnel must on distributions' kernels from 6.17, also where this kernel would take less."""
 PODS: tuple[str, ...] = ("10.244.0.1", "10.244.0.2", "10.244.0.3")
-"""On the controller, on the worker that sends, and on another worker."""
+"""Of overlay 0: on the controller, on the worker that sends, and on another worker."""
 
 
 @dataclass(frozen=True)
@@ -28,21 +30,37 @@ class Side:
     tunnel: Tunnel
 
 
+def add_vxlan(site: Site, hosts: Sequence[Host], tunnel: Tunnel, number: int = 0) -> list[str]:
+    """Returns the address of each host's pod. Overlays on the same hosts need different numbers."""
+    name, pods = f"overlay{number}", [f"10.244.{number}.{index + 1}" for index in range(len(hosts))]
+    for host, address, device, pod in zip(hosts, tunnel.addresses, tunnel.devices, pods, strict=True):
+        for command in (
+            f"ip link add {name} up type vxlan id {number + 1} local {address} dev {device} dstport 8472",
+            f"ip address add {pod}/32 dev {name}",
+            f"ip route add 10.244.{number}.0/24 dev {name} congctl {site.congestion_control}",
+            *(f"bridge fdb append 00:00:00:00:00:00 dev {name} dst {other}" for other in tunnel.addresses if other != address),
+        ):
+            output_of([*host, *command.split()])
+    return pods
+
+
+def wait_for_pod(site: Site, name: str, source: Host, pod: str) -> None:
+    wait_until(f"{name} leads to {pod}", partial(succeeds, [*source, "ping", "-c1", "-W1", pod]), site.children)
+
+
 def _start_side(outer: Site, name: str) -> Side:
     site = outer.afterwards.enter_context(outer.part())
     hosts = cable.lay_lan(site, len(PODS))
     tunnel = STARTERS[name](site, hosts)
-    for host, address, device, pod in zip(hosts, tunnel.addresses, tunnel.devices, PODS, strict=True):
-        for command in (
-            f"ip link add overlay up type vxlan id 1 local {address} dev {device} dstport 8472",
-            f"ip address add {pod}/32 dev overlay", f"ip route add 10.244.0.0/24 dev overlay congctl {site.congestion_control}",
-            *(f"bridge fdb append 00:00:00:00:00:00 dev overlay dst {other}" for other in tunnel.addresses if other != address),
-        ):
-            output_of([*host, *command.split()])
+    pods = add_vxlan(site, hosts, tunnel)
+    for host in hosts:
         start_raw_backend(site.afterwards.enter_context(site.part()), f"0.0.0.0:{BACKEND_PORT}", host)
     site.children.start("iperf3", [*hosts[0], "iperf3", "--server"])
-    for pod in PODS:
-        wait_until(f"{name} leads to {pod}", partial(succeeds, [*hosts[1], "ping", "-c1", "-W1", pod]), site.children)
+    for pod in pods:
+        wait_for_pod(site, name, hosts[1], pod)
+    if tunnel.offload:
+        # The kernel decides, so a column's name does not tell.
+        print(f"note: in the column '{name}', the offload is {tunnel.offload}")
     return Side(Load(site.load.program, hosts[1]), tunnel)
 
 
@@ -68,7 +86,7 @@ def _small_packets(side: Side, seconds: float) -> dict[str, float]:
     return {"overlay_packets": received["bytes"] / 64 / received["seconds"]}
 
 
-STAGE: Stage = Stage("pods, veth", tuple(STARTERS), (OURS, "wireguard-go"), (
+STAGE: Stage = Stage("pods, veth", tuple(STARTERS), (OURS, WIREGUARD), (
     _upload("bare", "without an overlay", None),
     _upload("controller", "in VXLAN to a controller", PODS[0]),
     _upload("worker", "in VXLAN to a worker", PODS[2]),

@@ -32,6 +32,8 @@ class Tunnel:
     """Of each host, like the devices."""
     devices: list[str] = field(default_factory=list)
     processes: list[str] = field(default_factory=list)
+    offload: str = ""
+    """Of gotunnel: how it writes an overlay's packets to its devices."""
 
     def start(self, name: str, command: list[str | Path]) -> None:
         self.site.children.start(name, command)
@@ -83,6 +85,7 @@ def start_gotunnel(site: Site, hosts: Sequence[Host], offload: str = "on") -> Tu
                             "--config", here / f"{name}.yaml"])
         wait_until(f"{name} has its node address", partial(node_address, admin), site.children)
         tunnel.addresses.append(node_address(admin))
+        tunnel.offload = (admin.get_json("/v1/status") or {}).get("process", {}).get("offload", "")
     return tunnel
 
 
