@@ -10,6 +10,8 @@ from .transfer import Transfer
 
 ON = {}
 OFF = {"launcher": ("env", "GOTUNNEL_OVERLAY_OFFLOAD=off")}
+PADDED = {"launcher": ("env", "GOTUNNEL_OVERLAY_OFFLOAD=padded")}
+"""The writes that distributions' kernels need, also where this kernel does not."""
 DAEMONS = (*SERVERS, *WORKERS)
 
 
@@ -20,6 +22,14 @@ def add_overlay(site, number, source, target, checksum="udpcsum"):
         run(host, f"ip link add overlay{number} up mtu 1350 type vxlan id {number} dstport 8472 {checksum} {ends}",
             f"ip address add 10.244.{number}.{end}/24 dev overlay{number}")
     return f"10.244.{number}.2"
+
+
+def route_ordinary_node():
+    """Through c1."""
+    run(ORDINARY, f"ip route add 198.19.0.0/16 via {LAN['c1']}")
+    for server in SERVERS:
+        # A veth would pass pending checksums on, and nobody would verify them.
+        run(server, "ethtool -K eth0 tx off")
 
 
 def damage(site):
@@ -35,10 +45,7 @@ def check_every_pairing(site, kinds, checksum):
     for host in DAEMONS:
         site.start(host)
     site.wait_until_whole()
-    run(ORDINARY, f"ip route add 198.19.0.0/16 via {LAN['c1']}")
-    for server in SERVERS:
-        # A veth would pass pending checksums on, and nobody would verify them.
-        run(server, "ethtool -K eth0 tx off")
+    route_ordinary_node()
     paths = [("w1", "c1"), ("w1", "w2"), ("w1", ORDINARY)]
     with ExitStack() as stack:
         transfers = [stack.enter_context(Transfer(path[0], add_overlay(site, number, *path, checksum), count=1, size=60_001))

@@ -4,9 +4,10 @@ import json
 
 import pytest
 
-from support.hosts import run
+from support.hosts import count_packets, run
 
-from .overlay import DAEMONS, OFF, ON, add_overlay, check_every_pairing
+from .network import ORDINARY
+from .overlay import DAEMONS, OFF, ON, PADDED, add_overlay, check_every_pairing, damage, route_ordinary_node
 from .transfer import Transfer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
@@ -16,18 +17,57 @@ def test_every_pairing(hosts):
     check_every_pairing(hosts, [ON, OFF], "udpcsum")
 
 
-def test_segments_stay_together(hosts):
+def start(site, kind):
     for host in DAEMONS:
-        hosts.start(host)
-    hosts.wait_until_whole()
+        site.start(host, **kind)
+    site.wait_until_whole()
     if "tx-udp_tnl-segmentation: off [fixed]" in run("w1", "ethtool -k gotunnel0"):
         pytest.skip("needs Linux 6.17")
 
-    def average_length():
-        sent = json.loads(run("w1", "ip -json -stats link show gotunnel0"))[0]["stats64"]["tx"]
-        return sent["bytes"] / sent["packets"]
 
+def offload(site, host):
+    """As the status and the metric agree."""
+    path = site.admin(host).get_json("/v1/status")["process"]["offload"]
+    metric = "gotunnel_node_network_offload"
+    assert site.admin(host).counter(f'{metric}{{path="{path}"}}') == site.admin(host).counter(metric) == 1
+    return path
+
+
+def wait_for_long_packets(site, host, device, direction):
+    def average_length():
+        counts = json.loads(run(host, f"ip -json -stats link show {device}"))[0]["stats64"][direction]
+        return counts["bytes"] / max(counts["packets"], 1)
+
+    site.wait(f"{direction} packets of {device} on {host} are longer than the MTU", lambda: average_length() > 1_500)
+
+
+def test_segments_stay_together(hosts):
+    start(hosts, ON)
+    assert offload(hosts, "w2") in ("tunnel_gso", "tunnel_gso_padded")
     with Transfer("w1", add_overlay(hosts, 1, "w1", "w2", "noudpcsum"), size=60_000) as transfer:
-        hosts.wait("packets are longer than the MTU", lambda: average_length() > 1_500)
+        wait_for_long_packets(hosts, "w1", "gotunnel0", "tx")
+        wait_for_long_packets(hosts, "w2", "overlay1", "rx")
         transfer.progress()
     assert hosts.dropped(DAEMONS, "malformed") == 0
+    hosts.restart("w2", **OFF)
+    hosts.wait_for_path("w1", "w2")
+    assert offload(hosts, "w2") in ("udp_gso", "none")
+
+
+def test_padding_keeps_segments_together_and_stays_in_the_machine(hosts):
+    start(hosts, PADDED)
+    assert {offload(hosts, host) for host in DAEMONS} == {"tunnel_gso_padded"}
+    route_ordinary_node()
+    with_options = {host: count_packets(host, "prerouting", "ip hdrlength > 5") for host in ("c1", "w1", "w2", ORDINARY)}
+    before = damage(hosts)
+    for checksum in "udpcsum", "noudpcsum":
+        for target in "c1", "w2", ORDINARY:
+            with Transfer("w1", add_overlay(hosts, 1, "w1", target, checksum), size=60_001) as transfer:
+                wait_for_long_packets(hosts, "w1", "overlay1", "tx")
+                if target != ORDINARY:
+                    wait_for_long_packets(hosts, target, "overlay1", "rx")
+                transfer.progress()
+            for host in "w1", target:
+                run(host, "ip link delete overlay1")
+    assert {host: count() > 0 for host, count in with_options.items()} == {"c1": True, "w1": True, "w2": True, ORDINARY: False}
+    assert damage(hosts) == (0, 0, before[2])

@@ -1,5 +1,7 @@
 """Hosts that are network namespaces: commands in them, and connections between them."""
 
+import re
+import secrets
 import socket
 import subprocess
 import threading
@@ -16,6 +18,13 @@ PORT = 53
 def run(place, *commands):
     with network_namespace(place):
         return "".join(output_of(command.split()) for command in commands)
+
+
+def count_packets(place, hook, match):
+    """Counts the IPv4 packets that match at this nftables hook from now on. Returns what reads the count."""
+    table = f"ip count{secrets.token_hex(4)}"
+    run(place, f"nft table {table} {{ chain count {{ type filter hook {hook} priority -450 ; {match} counter ; }} ; }}")
+    return lambda: int(re.search(r"counter packets (\d+)", run(place, f"nft list table {table}"))[1])
 
 
 def serve(place, port):
