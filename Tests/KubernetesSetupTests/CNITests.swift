@@ -105,7 +105,7 @@ import Yams
         #expect(try self.container(patchedBy: cni)?["env"]?[0]?["value"]?.string == "kubernetes-internal-ip")
         #expect(cni.setting?.lines.first?.hasSuffix("instead of first-found") == true)
         #expect(
-            CNI.calico(try self.daemonSet(method("kubernetes-internal-ip")), installation: nil, pools: []) == CNI(name: "Calico"))
+            CNI.calico(try self.daemonSet(method("kubernetes-internal-ip")), installation: nil, pools: []).setting == nil)
     }
 
     @Test func calicosOperatorGetsOneMethod() throws {
@@ -130,6 +130,15 @@ import Yams
         let daemonSet = try self.daemonSet("name: calico-node, env: [{name: CALICO_IPV4POOL_IPIP, value: Never}]")
         let cni = CNI.calico(daemonSet, installation: nil, pools: try pools.map(self.calico))
         #expect((cni.warnings.first?.contains("--pod-network") == true) == warns && cni.setting != nil)
+    }
+
+    @Test(arguments: [("ipipMode: Always", 1), ("ipipMode: CrossSubnet", 1), ("ipipMode: Never, vxlanMode: Always", 0)])
+    func ipipIsSaidToBeSlower(modes: String, notes: Int) throws {
+        let pool = try self.calico("cidr: 10.0.0.0/16, \(modes)")
+        let cni = CNI.calico(try self.daemonSet("name: calico-node"), installation: nil, pools: [pool])
+        #expect(cni.warnings.count { $0.contains("VXLAN is several times faster") } == notes)
+        #expect(cni.hasOverlay)
+        #expect(CNI.flannel(backend: "ipip").warnings.first?.contains("VXLAN is several times faster") == true)
     }
 
     @Test func ciliumNeedsOnlyItsTunnel() {

@@ -34,8 +34,8 @@ import TunnelWire
     @Test(arguments: 1_001...1_004) func innerChecksumsAreCompleted(dataLength: Int) throws {
         let segments = try self.segments(dataLength: dataLength)
         let run = try #require(DatagramRun(startOf: segments[...]))
-        let joined = run.withJoined { Array($0) }
-        for datagram in [joined[38..<1_100], joined[1_100...]] {
+        let joined = run.withJoined { Array($1) }
+        for datagram in [joined[28..<1_090], joined[1_090...]] {
             // From the inner addresses on.
             var sum = 6 + datagram.dropFirst(42).count
             for (index, byte) in datagram.dropFirst(34).enumerated() { sum += Int(byte) << (index.isMultiple(of: 2) ? 8 : 0) }

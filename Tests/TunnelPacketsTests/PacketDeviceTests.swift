@@ -16,7 +16,8 @@ import TunnelWire
     deinit { close(self.ends[1]) }
 
     /// There are two consumers, and the first wants the second to read.
-    private func attach(_ header: DeviceHeader) async throws -> AsyncStream<(Int, [Packet])>.Iterator {
+    private func attach(_ header: DeviceHeader, _ path: OffloadPath = .udp) async throws -> AsyncStream<(Int, [Packet])>.Iterator
+    {
         let (batches, continuation) = AsyncStream.makeStream(of: (Int, [Packet]).self)
         var consumers: [PacketDevice.Consumer] = []
         for index in 0..<2 {
@@ -26,7 +27,7 @@ import TunnelWire
             }
             consumers.append((MultiThreadedEventLoopGroup.singleton.next(), handler))
         }
-        try await self.device.attach(self.ends[0], header: header, consumers: consumers)
+        try await self.device.attach(DeviceWriter(descriptor: self.ends[0], header: header, path: path), consumers: consumers)
         return batches.makeAsyncIterator()
     }
 
@@ -41,7 +42,7 @@ import TunnelWire
     }
 
     @Test func theLongHeaderCarriesAnOverlaysOffsetsBothWays() async throws {
-        var batches = try await self.attach(.tunnel)
+        var batches = try await self.attach(.tunnel, .tunnel)
         let segments = try #require(Packet(ByteBuffer(bytes: overlaySample())))
         self.device.write([segments])
         let bytes = self.written()
@@ -61,6 +62,49 @@ import TunnelWire
         #expect(joined.starts(with: header))
         #expect(joined.count == 2_725)
         await self.detach()
+    }
+
+    @Test func paddingMovesEveryOffsetAndChangesNothingElse() async throws {
+        _ = try await self.attach(.tunnel, .paddedTunnel)
+        self.device.set(OverlayEndpoints(addresses: [0xC613_0002], ports: [8_472]))
+        self.device.write([try #require(Packet(ByteBuffer(bytes: overlaySample())))])
+        let bytes = self.written()
+        let header: [UInt8] = [9, 0x21, 0, 0, 0xE8, 3, 86, 0, 16, 0] + Array(repeating: 0, count: 10) + [36, 0, 66, 0]
+        #expect(Array(bytes[..<24]) == header)
+        let ip = Array(bytes[24...])
+        let outer = try #require(ip.withUnsafeBytes { IPv4Header($0) })
+        #expect(outer.headerLength == 36)
+        #expect(outer.totalLength == ip.count)
+        #expect(ip[..<36].withUnsafeBytes { InternetChecksum($0).complete } == 0)
+        #expect(ip[20..<36].allSatisfy { $0 == 0 })
+        #expect(Array(ip[36...]) == Array(overlaySample()[30...]))
+        await self.detach()
+    }
+
+    /// For another address, or for a port that DNAT may lead elsewhere.
+    @Test(arguments: [(0xC613_0003, 8_472), (0xC613_0002, 4_789)] as [(UInt32, Int)])
+    func whatMayBeForwardedIsSplitInsteadOfPadded(address: UInt32, port: Int) async throws {
+        _ = try await self.attach(.tunnel, .paddedTunnel)
+        self.device.set(OverlayEndpoints(addresses: [address], ports: [port]))
+        self.device.write([try #require(Packet(ByteBuffer(bytes: overlaySample())))])
+        let bytes = self.written()
+        #expect(bytes.withUnsafeBytes { OffloadHeader($0)?.segmentation } == .udp)
+        #expect(bytes.withUnsafeBytes { IPv4Header($0, at: 24)?.headerLength } == 20)
+        await self.detach()
+    }
+
+    @Test func aKernelWithoutOffloadsGetsSinglePackets() async throws {
+        _ = try await self.attach(.basic, .single)
+        self.device.write([try #require(Packet(ByteBuffer(bytes: overlaySample())))])
+        #expect((0..<4).map { _ in self.written().count } == [1_100, 1_100, 601, 0])
+        await self.detach()
+    }
+
+    @Test func theProbeSkipsWhatTheHeaderCannotDescribe() {
+        defer { close(self.ends[0]) }
+        #expect(DeviceWriter(probing: self.ends[0], header: .basic, paths: OffloadPath.allCases).path == .udp)
+        #expect(self.written().withUnsafeBytes { OffloadHeader($0)?.segmentation } == .udp)
+        #expect(self.written().isEmpty)
     }
 
     @Test func waitingPacketsAreOneBatchWithoutTheMalformed() async throws {

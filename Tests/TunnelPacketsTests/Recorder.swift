@@ -24,7 +24,7 @@ final class Recorder: PacketLink, PacketSink {
 }
 
 func packet(from source: NodeAddress = 1, to destination: NodeAddress = 2, length: Int = 20) -> Packet {
-    var payload = ByteBuffer(repeating: 0, count: Packet.offloadHeaderLength)
+    var payload = ByteBuffer(repeating: 0, count: OffloadHeader.length)
     payload.writeMultipleIntegers(0x4500_0000 + UInt32(length), UInt64(0), source, destination)
     payload.writeRepeatingByte(0, count: length - 20)
     guard let packet = Packet(payload) else { preconditionFailure("no packet has the length \(length)") }

@@ -33,7 +33,7 @@ import TunnelWire
     }
 
     private func route(_ source: String, _ destination: String, from origin: NodeTable.Origin) throws -> NodeTable.Decision {
-        var payload = ByteBuffer(repeating: 0, count: Packet.offloadHeaderLength)
+        var payload = ByteBuffer(repeating: 0, count: OffloadHeader.length)
         payload.writeMultipleIntegers(UInt32(0x4500_0014), UInt64(0))
         payload.writeBytes(try Self.address(source).bytes + Self.address(destination).bytes)
         return NodeTable(self.input).route(try #require(Packet(payload)), from: origin)

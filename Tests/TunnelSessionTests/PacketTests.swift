@@ -7,7 +7,7 @@ import TunnelWire
 
 extension Packet {
     static func udp(length: Int, port: UInt16 = 1, destination: UInt32 = 2) -> Packet {
-        var payload = ByteBuffer.zeros(Packet.offloadHeaderLength)
+        var payload = ByteBuffer.zeros(OffloadHeader.length)
         payload.writeMultipleIntegers(0x4500_0000 + UInt32(length), UInt32(0), UInt32(0x4011_0000), UInt32(1), destination, port)
         payload.writeRepeatingByte(0, count: length - 22)
         guard let packet = Packet(payload) else { preconditionFailure("no packet has the length \(length)") }
@@ -85,7 +85,7 @@ extension Packet {
 
     @Test func aMalformedPacketIsCountedAndEndsNothing() throws {
         var (session, frame) = (try Session.attached(.acceptor), Packet.udp(length: 100).frame())
-        frame.setInteger(UInt8(0x60), at: Limits.frameHeader + Packet.offloadHeaderLength)
+        frame.setInteger(UInt8(0x60), at: Limits.frameHeader + OffloadHeader.length)
         #expect(try session.take(frame, Packet.udp(length: 50).frame()) == ["packet 60"])
         #expect(session.takePacketDrops() == [.malformed: 1])
     }

@@ -63,7 +63,7 @@ import TunnelWire
     @Test(arguments: [(20, false, 30), (20, true, 125), (2, false, 200), (2, true, 200)])
     func thePathStaysFullAndItsQueuesShort(megabits: Int, isProxied: Bool, milliseconds: Int) throws {
         var payload = ByteBuffer(repeating: 0, count: 1_410)
-        payload.setInteger(UInt32(0x4500_0578), at: Packet.offloadHeaderLength)
+        payload.setInteger(UInt32(0x4500_0578), at: OffloadHeader.length)
         let packet = try #require(Packet(payload))
         var path = Path(capacity: megabits * 125, isProxied: isProxied)
         var now = Instant(nanoseconds: 0)

@@ -5,14 +5,14 @@ package enum PacketCheck {
     /// The input is the payload of PACKET. Most mutations would fail at the length, so it is also tried with that repaired.
     package static func run(_ input: [UInt8]) -> String? {
         var repaired = input
-        let length = input.count - Packet.offloadHeaderLength
+        let length = input.count - OffloadHeader.length
         if (4...0xffff).contains(length) { (repaired[12], repaired[13]) = (UInt8(length >> 8), UInt8(length & 0xff)) }
         return Self.check(input) ?? Self.check(repaired)
     }
 
     private static func check(_ bytes: [UInt8]) -> String? {
         guard let packet = Packet(ByteBuffer(bytes: bytes)) else { return nil }
-        let ip = Array(bytes.dropFirst(Packet.offloadHeaderLength))
+        let ip = Array(bytes.dropFirst(OffloadHeader.length))
         let number = { (range: Range<Int>) in ip[range].reduce(UInt32(0)) { $0 << 8 | UInt32($1) } }
         guard ip[0] == 0x45, number(2..<4) == ip.count else { return "the kernel would read other headers" }
         guard packet.source == number(12..<16), packet.destination == number(16..<20) else { return "wrong addresses" }
@@ -27,7 +27,7 @@ package enum PacketCheck {
     }
 
     private static func checkSegments(of packet: Packet, _ bytes: [UInt8]) -> String? {
-        let tcp: Int = Packet.offloadHeaderLength + Int(bytes[6]) + Int(bytes[7]) << 8
+        let tcp: Int = OffloadHeader.length + Int(bytes[6]) + Int(bytes[7]) << 8
         let headers: Int = tcp + 4 * Int(bytes[tcp + 12] >> 4)
         var data: [UInt8] = []
         var problem: String?

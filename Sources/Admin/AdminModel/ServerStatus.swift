@@ -209,13 +209,14 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var congestionControl: String?
     /// The sysctls for TCP buffers that have held a link back in the last hour; left out if none has.
     package var limitingSysctls: [String]?
+    /// How the kernel takes an overlay's packets from the node network's device; left out without one.
+    package var offload: String?
     /// Nil from a daemon of version 0.1.0.
     package var tls: TLSStatus?
 
     private enum CodingKeys: String, CodingKey {
         case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl,
-            limitingSysctls,
-            tls
+            limitingSysctls, offload, tls
     }
 
     package init(

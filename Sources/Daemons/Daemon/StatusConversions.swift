@@ -13,7 +13,7 @@ import Glibc
 
 extension ProcessStatus {
     package static func current(
-        since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?, tls: TLSProviderName
+        since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?, tls: TLSProviderName, offload: String?
     ) -> ProcessStatus {
         var status = ProcessStatus(
             pid: getpid(), startedAt: startedAt, uptimeSeconds: Timestamp.now().seconds(since: startedAt),
@@ -22,6 +22,7 @@ extension ProcessStatus {
             tls: TLSStatus(provider: tls.rawValue, version: tls.library.version))
         let sysctls: [String] = SocketBuffer.limitingSysctls
         status.limitingSysctls = sysctls.isEmpty ? nil : sysctls
+        status.offload = offload
         return status
     }
 }

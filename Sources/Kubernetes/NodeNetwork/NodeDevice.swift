@@ -97,6 +97,8 @@ package final class NodeDevice: Sendable {
     package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
 
     package var lanAddresses: [Locator.Local] { self.state.withLock { $0.applied?.plan }?.lanAddresses ?? [] }
+    /// For `status`; nil until the device is open.
+    package var offloadPath: String? { self.packets.offloadPath?.rawValue }
     package var isUp: Bool { self.state.withLock { $0.applied != nil } }
 
     /// Whether a previous process has left the device, and other controllers to carry its packets until it is opened.
@@ -142,7 +144,10 @@ package final class NodeDevice: Sendable {
         let misrouted = registry.gauge(
             "gotunnel_node_network_broken_routes", help: "Ranges and Nodes that the kernel does not route into the device.")
         _ = Self.counter(of: .init(transport: .tcp, number: 0), in: registry)
+        let offload = GaugeFamily(
+            "gotunnel_node_network_offload", help: "1 for the way in which this kernel takes an overlay's packets.", in: registry)
         registry.onScrape { [unowned registry] in
+            offload.set(OffloadPath.allCases.map { ([("path", $0.rawValue)], $0 == self.packets.offloadPath ? 1 : 0) })
             gauge.set(self.isUp ? 1 : 0)
             misrouted.set(Double(self.state.withLock { $0.applied?.misrouted.count ?? 0 }))
             for (port, count) in self.state.withLock({ $0.refused.takeUncounted() }) {
@@ -186,12 +191,12 @@ package final class NodeDevice: Sendable {
     private func check(_ consumers: [PacketDevice.Consumer], _ onChange: () -> Void) async {
         let before = self.state.withLock { $0 }
         guard let assignment = before.assignment, !before.isReleased else { return }
-        var opened: TUN.Opened?
+        var opened: DeviceWriter?
         var outcome: Result<Applied, KernelError>
         do {
             (outcome, opened) = try await NIOThreadPool.singleton.runIfActive {
                 self.progress.withLock { progress in
-                    var opened: TUN.Opened?
+                    var opened: DeviceWriter?
                     let outcome = Result { () throws(KernelError) in
                         try self.enforce(assignment, before.side, earlier: before.applied, &progress, &opened)
                     }
@@ -200,9 +205,11 @@ package final class NodeDevice: Sendable {
                 }
             }
             if let opened {
-                try await self.packets.attach(opened.descriptor, header: opened.header, consumers: consumers)
+                try await self.packets.attach(opened, consumers: consumers)
+                let isUnsplit: Bool = opened.path == .tunnel || opened.path == .paddedTunnel
                 self.logger.info(
-                    "the node network's device is open", metadata: ["overlay_offload": "\(opened.header == .tunnel)"])
+                    "the node network's device is open",
+                    metadata: ["overlay_offload": "\(isUnsplit)", "offload": "\(opened.path.rawValue)"])
             }
         } catch {
             guard opened != nil else { return }
@@ -236,7 +243,7 @@ package final class NodeDevice: Sendable {
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
     private func enforce(
         _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: Applied?, _ progress: inout Progress,
-        _ opened: inout TUN.Opened?
+        _ opened: inout DeviceWriter?
     ) throws(KernelError) -> Applied {
         let (name, generation) = (NodeNetworkSettings.interface, self.changes?.generation)
         if let earlier, let enforced = progress.enforced, generation != nil, enforced == (assignment, side, generation) {
@@ -258,6 +265,8 @@ package final class NodeDevice: Sendable {
         let addresses = host.addresses.filter { $0.interface == index && $0.subnet == CIDR($0.address) }.map(\.address)
         try NodeKernel.enforce(plan, on: interface, addresses: addresses)
         progress.enforced = (assignment, side, generation)
+        let own: [NodeAddress] = [assignment.address, plan.source].compactMap(\.ipv4)
+        self.packets.set(OverlayEndpoints(addresses: own, ports: AdmittedTraffic.overlayPorts))
         let misrouted = plan.misrouted(device: interface.index) { try? Route.lookUp($0, $1) }
         return Applied(plan: plan, ruleset: ruleset, misrouted: misrouted)
     }

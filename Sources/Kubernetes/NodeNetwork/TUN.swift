@@ -10,10 +10,11 @@ package enum TUN {
     /// TUN_F_UDP_TUNNEL_GSO and TUN_F_UDP_TUNNEL_GSO_CSUM, which the headers before Linux 6.17 lack.
     private static let overlayOffloads: CInt = 0x080 | 0x100
 
-    typealias Opened = (descriptor: CInt, header: DeviceHeader)
+    /// `off` or `padded` give any kernel the path of another, for tests and benchmarks.
+    private static var override: String? { getenv("GOTUNNEL_OVERLAY_OFFLOAD").map { String(cString: $0) } }
 
     /// Attaches to a persistent device, which is created if it is missing. It has a carrier until the file descriptor is closed.
-    static func open(_ name: String) throws(KernelError) -> Opened {
+    static func open(_ name: String) throws(KernelError) -> DeviceWriter {
         let descriptor = Glibc.open(Self.path, O_RDWR | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
             throw KernelError(
@@ -29,7 +30,8 @@ package enum TUN {
             guard code == EBUSY || code == EINVAL else { throw KernelError("create \(name)", errno: code) }
             throw KernelError("another program has the device \(name); only one daemon on a machine can have node_network")
         }
-        return (descriptor, header)
+        let paths: [OffloadPath] = OffloadPath.allCases.filter { $0 != .tunnel || Self.override != "padded" }
+        return DeviceWriter(probing: descriptor, header: header, paths: paths)
     }
 
     /// Ends the carrier. The file descriptor keeps its number, so that a late write goes to no other file.
@@ -43,15 +45,14 @@ package enum TUN {
     }
 
     private static func negotiate(_ descriptor: CInt) -> DeviceHeader? {
-        let isOff: Bool = getenv("GOTUNNEL_OVERLAY_OFFLOAD").map { String(cString: $0) } == "off"
-        return (isOff ? [.basic] : [.tunnel, .basic]).first { Self.use($0, on: descriptor) }
+        (Self.override == "off" ? [.basic] : [.tunnel, .basic]).first { Self.use($0, on: descriptor) }
     }
 
     /// False if the kernel lacks its offloads. Nothing may be reading the device.
     @discardableResult
     private static func use(_ header: DeviceHeader, on descriptor: CInt) -> Bool {
-        tun_set_header_length(descriptor, CInt(DeviceHeader.tunnel.rawValue)) == 0
+        tun_set_header_length(descriptor, CInt(DeviceHeader.tunnel.length)) == 0
             && tun_set_offloads(descriptor, Self.basicOffloads | (header == .tunnel ? Self.overlayOffloads : 0)) == 0
-            && tun_set_header_length(descriptor, CInt(header.rawValue)) == 0
+            && tun_set_header_length(descriptor, CInt(header.length)) == 0
     }
 }

@@ -126,6 +126,7 @@ package struct Examination: Sendable {
         let process = daemon.status?.process
         let host = HostProbe.host(pid: process?.pid, stateDirectory: stateDirectory)
         return [HostDiagnosis.congestion(setting: congestionControl, inUse: process?.congestionControl, host: host)]
+            + (process?.offload.map { [HostDiagnosis.offload($0)] } ?? [])
             + (process?.limitingSysctls ?? []).map(HostDiagnosis.socketBuffer)
             + HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: clientLimit, stateDirectory: stateDirectory)
     }

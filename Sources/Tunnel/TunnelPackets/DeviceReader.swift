@@ -7,7 +7,7 @@ import TunnelWire
 final class DeviceReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    static let largestRead: Int = Limits.framePayload + DeviceHeader.tunnel.rawValue
+    static let largestRead: Int = Limits.framePayload + TunnelOffloadHeader.length
     private static let batchBytes: Int = 256 << 10
     private static let batchCount: Int = 128
     /// After this many batches in a row for one other event loop, that loop reads.

@@ -3,29 +3,27 @@ import TunnelWire
 
 /// ICMP echo (RFC 792). The mark is its identifier and sequence number.
 extension Packet {
-    private static let icmpOffset: Int = Self.offloadHeaderLength + IPv4.headerLength
-    private static let echoLength: Int = 8
+    private static let echoRequestType: UInt8 = 8
+    private static let echoReplyType: UInt8 = 0
+    private static let echoLength: Int = IPv4Header.length + 8
 
     package static func echoRequest(from source: NodeAddress, to destination: NodeAddress, mark: UInt32) -> Packet? {
-        var payload = ByteBuffer(repeating: 0, count: Self.offloadHeaderLength)
-        payload.writeMultipleIntegers(UInt16(0x4500), UInt16(IPv4.headerLength + Self.echoLength), UInt32(0))
-        payload.writeMultipleIntegers(UInt8(64), IPv4.icmp, UInt16(0), source, destination)
-        payload.writeMultipleIntegers(UInt16(0x0800), UInt16(0), mark)
-        for (start, end, field) in [(Self.offloadHeaderLength, Self.icmpOffset, 10), (Self.icmpOffset, payload.readableBytes, 2)]
-        {
-            let sum: UInt16 = payload.withUnsafeReadableBytes { IPv4.sum(.init(rebasing: $0[start..<end])) }
-            payload.setInteger(~sum, at: start + field)
+        var sum = InternetChecksum()
+        sum.add(Int(Self.echoRequestType) << 8 + Int(mark))
+        var payload = ByteBuffer(repeating: 0, count: OffloadHeader.length + IPv4Header.length)
+        payload.writeMultipleIntegers(Self.echoRequestType, UInt8(0), sum.complete, mark)
+        payload.withUnsafeMutableReadableBytes {
+            IPv4Header(.icmp, from: source, to: destination, totalLength: Self.echoLength).write(to: $0, at: OffloadHeader.length)
         }
         return Packet(payload)
     }
 
     /// Nil unless it is an echo reply.
     package var echoReplyMark: UInt32? {
-        self.payload.withUnsafeReadableBytes { bytes in
-            guard bytes.count == Self.icmpOffset + Self.echoLength, bytes[Self.offloadHeaderLength + 9] == IPv4.icmp,
-                bytes[Self.icmpOffset] == 0
-            else { return nil }
-            return bytes.loadUnaligned(fromByteOffset: Self.icmpOffset + 4, as: UInt32.self).bigEndian
-        }
+        guard self.withParts({ _, ip in ip.count == Self.echoLength && IPv4Header(ip)?.transport == .icmp }) else { return nil }
+        var icmp: ByteBuffer = self.payload
+        icmp.moveReaderIndex(forwardBy: OffloadHeader.length + IPv4Header.length)
+        guard let (type, _, _, mark) = icmp.readMultipleIntegers(as: (UInt8, UInt8, UInt16, UInt32).self) else { return nil }
+        return type == Self.echoReplyType ? mark : nil
     }
 }

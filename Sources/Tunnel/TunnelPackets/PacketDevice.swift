@@ -16,17 +16,8 @@ package final class PacketDevice: PacketSink, Sendable {
     /// Takes a batch on its event loop. Returns the index of another consumer if that should rather have got it.
     package typealias Consumer = (eventLoop: any EventLoop, handler: @Sendable ([Packet]) -> Int?)
 
-    /// Whether the kernel takes a kind of packet. The first write tells.
-    private enum OffloadSupport: UInt8, AtomicRepresentable {
-        case untried, present, absent
-    }
-
-    /// It keeps its number when the device is replaced, so a write never goes to another file.
-    private let descriptor = Atomic<CInt>(-1)
-    private let header = Atomic<DeviceHeader>(.basic)
-    /// Some kernels send `OverlaySegments`, but take them only behind an Ethernet header.
-    private let segmentSupport = Atomic<OffloadSupport>(.absent)
-    private let runSupport = Atomic<OffloadSupport>(.untried)
+    /// The writer's file descriptor keeps its number when the device is replaced, so a write never goes to another file.
+    private let output = Mutex<(writer: DeviceWriter?, endpoints: OverlayEndpoints)>((nil, OverlayEndpoints()))
     /// One for each consumer.
     private let channels = Mutex<[any Channel]>([])
     private let metrics: PacketMetrics = .shared
@@ -34,13 +25,15 @@ package final class PacketDevice: PacketSink, Sendable {
     package init() {}
 
     /// Takes ownership of the file descriptor, and reads it until the device is deleted.
-    package func attach(_ opened: CInt, header: DeviceHeader, consumers: [Consumer]) async throws {
+    package func attach(_ writer: DeviceWriter, consumers: [Consumer]) async throws {
+        let (opened, header): (CInt, DeviceHeader) = (writer.descriptor, writer.header)
         defer { close(opened) }
         let copy: CInt = await self.stopReading().map { dup2(opened, $0) } ?? fcntl(opened, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0, fcntl(copy, F_SETFD, FD_CLOEXEC) == 0 else { throw IOError(errnoCode: errno, reason: "dup") }
-        self.header.store(header, ordering: .relaxed)
-        self.segmentSupport.store(header == .tunnel ? .untried : .absent, ordering: .relaxed)
-        self.descriptor.store(copy, ordering: .releasing)
+        self.output.withLock {
+            $0.writer = writer
+            $0.writer?.descriptor = copy
+        }
         for (eventLoop, handler) in consumers {
             let own: CInt = fcntl(opened, F_DUPFD_CLOEXEC, 0)
             guard own >= 0 else { throw IOError(errnoCode: errno, reason: "dup") }
@@ -68,66 +61,18 @@ package final class PacketDevice: PacketSink, Sendable {
     /// Returns the file descriptor, which stays open; nil if there has been none.
     package func stopReading() async -> CInt? {
         for channel in self.channels.withLock({ exchange(&$0, with: []) }) { try? await channel.close() }
-        let descriptor: CInt = self.descriptor.load(ordering: .acquiring)
-        return descriptor < 0 ? nil : descriptor
+        return self.output.withLock { $0.writer?.descriptor }
     }
 
+    /// Nil until the device is open.
+    package var offloadPath: OffloadPath? { self.output.withLock { $0.writer?.path } }
+
+    package func set(_ endpoints: OverlayEndpoints) { self.output.withLock { $0.endpoints = endpoints } }
+
     package func write(_ packets: ArraySlice<Packet>) {
-        let failures: Int = self.failures(writing: packets)
+        let (writer, endpoints) = self.output.withLock { $0 }
+        let failures: Int = writer?.write(packets, endpoints: endpoints) ?? packets.count
         self.metrics.written.increment(by: packets.count - failures)
         if failures > 0 { self.metrics.dropped(.device, failures) }
     }
-
-    private func failures(writing packets: ArraySlice<Packet>) -> Int {
-        var failures: Int = 0
-        var rest: ArraySlice<Packet> = packets
-        while let packet = rest.first {
-            if self.runSupport.load(ordering: .relaxed) != .absent, let run = DatagramRun(startOf: rest) {
-                if !Self.attempt(self.runSupport, { run.withJoined(self.write(bytes:)) }) {
-                    failures += run.packets.count { !self.write($0) }
-                }
-                rest = rest[run.packets.endIndex...]
-            } else {
-                if !self.write(packet) { failures += 1 }
-                rest = rest.dropFirst()
-            }
-        }
-        return failures
-    }
-
-    private func write(_ packet: Packet) -> Bool {
-        let writeWhole: () -> CInt? = { packet.payload.withUnsafeReadableBytes(self.write(bytes:)) }
-        guard packet.hasOverlaySegments else { return writeWhole() == nil }
-        if Self.attempt(self.segmentSupport, writeWhole) { return true }
-        var segments: [Packet] = []
-        packet.forEachSegment { segments.append($0) }
-        return self.failures(writing: segments[...]) == 0
-    }
-
-    private static func attempt(_ support: borrowing Atomic<OffloadSupport>, _ write: () -> CInt?) -> Bool {
-        guard support.load(ordering: .relaxed) != .absent else { return false }
-        let error: CInt? = write()
-        if error == nil || error == EINVAL {
-            _ = support.compareExchange(expected: .untried, desired: error == nil ? .present : .absent, ordering: .relaxed)
-        }
-        return error == nil
-    }
-
-    /// Returns `errno` if it fails.
-    private func write(bytes payload: UnsafeRawBufferPointer) -> CInt? {
-        let descriptor: CInt = self.descriptor.load(ordering: .acquiring)
-        let format: DeviceHeader = self.header.load(ordering: .relaxed)
-        if format == .basic { return Glibc.write(descriptor, payload.baseAddress, payload.count) < 0 ? errno : nil }
-        return withUnsafeTemporaryAllocation(byteCount: DeviceHeader.tunnel.rawValue, alignment: 2) { header in
-            format.convertFromWire(payload, into: header)
-            let ip = UnsafeMutableRawBufferPointer(mutating: .init(rebasing: payload[Packet.offloadHeaderLength...]))
-            return withUnsafeTemporaryAllocation(of: iovec.self, capacity: 2) { parts in
-                parts[0] = iovec(iov_base: header.baseAddress, iov_len: format.rawValue)
-                parts[1] = iovec(iov_base: ip.baseAddress, iov_len: ip.count)
-                return writev(descriptor, parts.baseAddress, 2) < 0 ? errno : nil
-            }
-        }
-    }
 }
-
-extension DeviceHeader: AtomicRepresentable {}

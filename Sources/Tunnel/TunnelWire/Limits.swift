@@ -9,8 +9,6 @@ package enum Limits {
     package static let largestData = framePayload - frameHeader
     /// The largest payload of a DATAGRAM: the most that UDP over IPv4 can carry.
     package static let datagram = 65_507
-    /// The `virtio_net_hdr` at the start of a PACKET.
-    package static let offloadHeader: Int = 10
     /// Smaller segments would let one PACKET become thousands of packets.
     package static let smallestSegment: Int = 64
     /// Workers in one PATHS, and so the direct links of one worker.

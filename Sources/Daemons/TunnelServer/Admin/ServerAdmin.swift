@@ -40,7 +40,8 @@ struct ServerAdmin: AdminSource {
                 streams: await self.loops.recentStreamCount(), services: self.services,
                 process: ProcessStatus.current(
                     since: self.server.startedAt, budget: self.shared.budget,
-                    handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider),
+                    handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider,
+                    offload: self.shared.nodeDevice?.offloadPath),
                 sessions: sessions)
         let settings = self.shared.clusterSettings.current
         (status.settingsRevision, status.settingsProblem) = (settings.revision == 0 ? nil : settings.revision, settings.problem)

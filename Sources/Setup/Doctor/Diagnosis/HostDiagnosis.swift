@@ -1,7 +1,7 @@
 import AdminModel
 import Support
 
-/// The checks `congestion`, `limits` and `expiry`.
+/// The checks `congestion`, `offload`, `limits` and `expiry`.
 enum HostDiagnosis {
     /// The daemons accept no connections when only this many descriptors are left.
     private static let descriptorReserve = 32
@@ -27,6 +27,19 @@ enum HostDiagnosis {
             }
         let effect = wanted == "bbr" ? ", so packet loss costs more throughput" : ""
         return Finding(.congestion, .warning, "links use \(actual) and not \(wanted)\(effect)", remedy: remedy)
+    }
+
+    /// Never a warning: a distribution's kernel is no mistake, and most lines are slower than its slowest path.
+    /// - Parameter path: what the running daemon reports.
+    static func offload(_ path: String) -> Finding {
+        let meaning: String =
+            switch path {
+            case "tunnel_gso", "tunnel_gso_padded": "the kernel takes an overlay's packets unsplit"
+            case "udp_gso": "the kernel takes an overlay's packets in batches; Linux 6.17 and later are about twice as fast"
+            case "none": "the kernel takes an overlay's packets one by one; Linux 6.2 and later are several times as fast"
+            default: "this version of gotunnelctl does not know that path"
+            }
+        return Finding(.offload, .ok, "\(PrintableText.clean(path)): \(meaning)")
     }
 
     /// - Parameter clientLimit: `limits.clients` of a server.

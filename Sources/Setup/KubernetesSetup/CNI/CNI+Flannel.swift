@@ -44,7 +44,8 @@ extension CNI {
     static func flannel(backend: String?, port: Int? = nil) -> CNI {
         var cni = CNI(name: "flannel")
         switch backend {
-        case nil, "vxlan", "ipip": cni.check(overlayPort: port ?? 0)
+        case nil, "vxlan": cni.check(overlayPort: port ?? 0)
+        case "ipip": cni.warnings = [Self.slowIPIP("flannel", remedy: "set its backend to vxlan")]
         case let type? where type == "udp" || type.hasPrefix("wireguard"):
             cni.warnings = [Self.needs(port: port ?? (type == "udp" ? 8_285 : 51_820), "flannel's backend \(type)")]
         case let type?:

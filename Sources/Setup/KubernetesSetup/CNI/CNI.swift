@@ -53,9 +53,12 @@ struct CNI: Equatable {
             pools.isEmpty
             ? [container?["CALICO_IPV4POOL_CIDR"]?.value] : pools.filter { $0.spec.disabled != true }.map(\.spec.cidr)
         var cni = CNI(name: "Calico", pools: ranges.compactMap { $0.flatMap { CIDR($0) } })
-        if modes.contains(where: { $0.allSatisfy { ["never", "off", ""].contains($0?.lowercased() ?? "") } }) {
+        if modes.contains(where: { $0.allSatisfy(Self.isOff) }) {
             cni.warnings.append(
                 "Calico has an IP pool without encapsulation, so its pods on workers will be out of reach. \(Self.alternative)")
+        }
+        if modes.contains(where: { !Self.isOff($0[0]) }) {
+            cni.warnings.append(Self.slowIPIP("Calico", remedy: "set ipipMode: Never and vxlanMode: Always in its IPPool"))
         }
         if let name = Self.installation(of: daemonSet) {
             guard installation?.spec.calicoNetwork?.nodeAddressAutodetectionV4?.kubernetes != "NodeInternalIP" else { return cni }
@@ -75,6 +78,13 @@ struct CNI: Equatable {
                 fields: #""env": [{"name": "\#(name)", "value": "\#(value)", "valueFrom": null}]"#)
         }
         return cni
+    }
+
+    private static func isOff(_ mode: String?) -> Bool { ["never", "off", ""].contains(mode?.lowercased() ?? "") }
+
+    static func slowIPIP(_ name: String, remedy: String) -> String {
+        "\(name) uses IPIP, which works but has no offload. From Linux 6.2, VXLAN is several times faster between workers and "
+            + "other Nodes. To switch, \(remedy)."
     }
 
     /// - Parameter configuration: the data of the ConfigMap `cilium-config`.

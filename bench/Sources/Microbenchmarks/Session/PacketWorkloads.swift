@@ -13,7 +13,7 @@ extension Workload {
     private static func packets(_ name: String, isBatched: Bool) -> Workload {
         Workload(name: name, unit: "packet", units: 32) {
             var payload = ByteBuffer(repeating: 0, count: 1_410)
-            payload.setInteger(UInt32(0x4500_0578), at: Packet.offloadHeaderLength)
+            payload.setInteger(UInt32(0x4500_0578), at: OffloadHeader.length)
             let batch: [Packet] = repeatElement(payload, count: 32).compactMap(Packet.init)
             let loop = PacketLoop(isBatched: isBatched)
             let worker = WorkerSwitch(device: loop)

@@ -1,0 +1,98 @@
+import Glibc
+import TunnelWire
+
+/// Writes packets to a TUN device, in the largest pieces that its kernel takes.
+package struct DeviceWriter: Sendable {
+    /// Linux 6.17 to 7.3 refuse an overlay's segments unless the outer UDP header is at offset 34 or later, as it is behind an
+    /// Ethernet header (`virtio_net_hdr_tnl_to_skb`). IP options, which come in fours, move it there.
+    private static let padding: Int = 16
+
+    package internal(set) var descriptor: CInt
+    let header: DeviceHeader
+    package let path: OffloadPath
+
+    package init(descriptor: CInt, header: DeviceHeader, path: OffloadPath) {
+        self.descriptor = descriptor
+        self.header = header
+        self.path = path
+    }
+
+    /// Returns how many packets the kernel has not taken.
+    /// - Parameter endpoints: where padding ends with the outer header. Any other packet might be forwarded with it.
+    func write(_ packets: ArraySlice<Packet>, endpoints: OverlayEndpoints) -> Int {
+        var failures: Int = 0
+        var rest: ArraySlice<Packet> = packets
+        while let packet = rest.first {
+            if self.path != .single, let run = DatagramRun(startOf: rest) {
+                if run.withJoined(self.write) != nil { failures += run.packets.count { $0.withParts(self.write) != nil } }
+                rest = rest[run.packets.endIndex...]
+            } else {
+                if !self.write(packet, endpoints: endpoints) { failures += 1 }
+                rest = rest.dropFirst()
+            }
+        }
+        return failures
+    }
+
+    private func write(_ packet: Packet, endpoints: OverlayEndpoints) -> Bool {
+        guard packet.hasOverlaySegments else { return packet.withParts(self.write) == nil }
+        if self.path == .tunnel, packet.withParts(self.write) == nil { return true }
+        if self.path == .paddedTunnel, endpoints.contains(packet), packet.withParts(self.writePadded) == nil { return true }
+        var segments: [Packet] = []
+        packet.forEachSegment { segments.append($0) }
+        return self.write(segments[...], endpoints: endpoints) == 0
+    }
+
+    /// Returns `errno` if it fails, like the following.
+    func write(_ offload: OffloadHeader, _ ip: UnsafeRawBufferPointer) -> CInt? {
+        self.write(TunnelOffloadHeader(onWire: offload), start: .init(start: nil, count: 0), rest: ip)
+    }
+
+    func writePadded(_ offload: OffloadHeader, _ ip: UnsafeRawBufferPointer) -> CInt? {
+        guard var outer = IPv4Header(ip), ip.count + Self.padding <= UInt16.max else { return EMSGSIZE }
+        outer.headerLength += Self.padding
+        outer.totalLength += Self.padding
+        var header = TunnelOffloadHeader(onWire: offload)
+        header.outerTransportOffset += Self.padding
+        header.innerNetworkOffset += Self.padding
+        header.basic.checksumStart += Self.padding
+        return withUnsafeTemporaryAllocation(byteCount: outer.headerLength, alignment: 4) { padded in
+            // Zero is the option "end of list".
+            padded.initializeMemory(as: UInt8.self, repeating: 0)
+            outer.write(to: padded)
+            return self.write(header, start: UnsafeRawBufferPointer(padded), rest: .init(rebasing: ip[IPv4Header.length...]))
+        }
+    }
+
+    private func write(
+        _ header: TunnelOffloadHeader, start: UnsafeRawBufferPointer, rest: UnsafeRawBufferPointer
+    ) -> CInt? {
+        withUnsafeTemporaryAllocation(byteCount: TunnelOffloadHeader.length, alignment: 2) { encoded in
+            // The basic header is the beginning of the other.
+            header.write(to: encoded)
+            return withUnsafeTemporaryAllocation(of: iovec.self, capacity: 3) { parts in
+                parts[0] = iovec(iov_base: encoded.baseAddress, iov_len: self.header.length)
+                parts[1] = iovec(iov_base: UnsafeMutableRawPointer(mutating: start.baseAddress), iov_len: start.count)
+                parts[2] = iovec(iov_base: UnsafeMutableRawPointer(mutating: rest.baseAddress), iov_len: rest.count)
+                return writev(self.descriptor, parts.baseAddress, 3) < 0 ? errno : nil
+            }
+        }
+    }
+}
+
+/// The addresses and UDP ports at which this machine's own overlay devices take packets.
+package struct OverlayEndpoints: Sendable {
+    private let addresses: [NodeAddress]
+    private let ports: [Int]
+
+    package init(addresses: [NodeAddress] = [], ports: [Int] = []) {
+        self.addresses = addresses
+        self.ports = ports
+    }
+
+    func contains(_ packet: Packet) -> Bool {
+        guard self.addresses.contains(packet.destination) else { return false }
+        return packet.withParts { _, ip in UDPHeader(ip, at: IPv4Header.length) }
+            .map { self.ports.contains(Int($0.destinationPort)) } == true
+    }
+}

@@ -1,0 +1,77 @@
+/// A protocol number of IANA.
+package struct IPProtocol: Equatable, Sendable {
+    package static let icmp = IPProtocol(number: 1)
+    package static let ipip = IPProtocol(number: 4)
+    package static let tcp = IPProtocol(number: 6)
+    package static let udp = IPProtocol(number: 17)
+
+    let number: UInt8
+}
+
+/// The fixed part of an IPv4 header (RFC 791). Lengths are in bytes.
+package struct IPv4Header: Equatable {
+    package static let length: Int = 20
+    private static let checksumOffset: Int = 10
+
+    /// With the options.
+    package var headerLength: Int = Self.length
+    package var typeOfService: UInt8 = 0
+    package var totalLength: Int
+    package var identification: UInt16 = 0
+    package var flagsAndFragmentOffset: UInt16 = 0
+    package var timeToLive: UInt8 = 64
+    package var transport: IPProtocol
+    package var source: NodeAddress
+    package var destination: NodeAddress
+
+    package init(_ transport: IPProtocol, from source: NodeAddress, to destination: NodeAddress, totalLength: Int) {
+        self.transport = transport
+        self.source = source
+        self.destination = destination
+        self.totalLength = totalLength
+    }
+
+    /// Nil if it is truncated or not IPv4. The checksum is left to the kernel.
+    package init?(_ bytes: UnsafeRawBufferPointer, at offset: Int = 0) {
+        guard var fields = FieldCursor(bytes, at: offset, length: Self.length) else { return nil }
+        let versionAndLength: UInt8 = fields.read()
+        self.headerLength = 4 * Int(versionAndLength & 15)
+        guard versionAndLength >> 4 == 4, self.headerLength >= Self.length else { return nil }
+        self.typeOfService = fields.read()
+        self.totalLength = Int(fields.read(UInt16.self))
+        self.identification = fields.read()
+        self.flagsAndFragmentOffset = fields.read()
+        self.timeToLive = fields.read()
+        self.transport = IPProtocol(number: fields.read())
+        _ = fields.read(UInt16.self)
+        self.source = fields.read()
+        self.destination = fields.read()
+    }
+
+    /// With a new checksum, so the options have to be in place.
+    package func write(to bytes: UnsafeMutableRawBufferPointer, at offset: Int = 0) {
+        var fields = FieldCursor(writing: bytes, at: offset, length: self.headerLength)
+        fields.write(UInt8(0x40 | self.headerLength / 4))
+        fields.write(self.typeOfService)
+        fields.write(UInt16(self.totalLength))
+        fields.write(self.identification)
+        fields.write(self.flagsAndFragmentOffset)
+        fields.write(self.timeToLive)
+        fields.write(self.transport.number)
+        fields.write(UInt16(0))
+        fields.write(self.source)
+        fields.write(self.destination)
+        let checksum = InternetChecksum(.init(rebasing: bytes[offset..<offset + self.headerLength]))
+        bytes.storeBytes(of: checksum.complete.bigEndian, toByteOffset: offset + Self.checksumOffset, as: UInt16.self)
+    }
+
+    package var isFragment: Bool { self.flagsAndFragmentOffset & 0x3fff != 0 }
+    package var payloadLength: Int { self.totalLength - self.headerLength }
+
+    /// What UDP's and TCP's checksums begin with.
+    package var pseudoHeader: InternetChecksum {
+        var sum = InternetChecksum()
+        sum.add(Int(self.source) + Int(self.destination) + Int(self.transport.number) + self.payloadLength)
+        return sum
+    }
+}
