@@ -207,7 +207,7 @@ extension ResumePlan.Step {
         var (lookups, reports) = (0, [Int]())
         self.plan.linked(now: .beginning)
         for second in 1...60 {
-            let isNews = self.plan.checkRoute(now: Instant.beginning + .seconds(second)) {
+            let isNews = self.plan.checkRoute(now: Instant.beginning + .seconds(second), generation: { nil }) {
                 lookups += 1
                 return second >= 39
             }
@@ -217,10 +217,23 @@ extension ResumePlan.Step {
         #expect(lookups == 15 && reports == [40] && self.plan.isOffRoute && isSoon)
     }
 
+    @Test mutating func withNotificationsTheRouteIsLookedUpOnlyAfterAChange() {
+        var lookups: [Int] = []
+        self.plan.linked(now: .beginning)
+        for second in 1...60 {
+            _ = self.plan.checkRoute(now: Instant.beginning + .seconds(second), generation: { second >= 39 ? 1 : 0 }) {
+                lookups.append(second)
+                return second >= 39
+            }
+        }
+        #expect(lookups == [4, 39])
+        #expect(self.plan.isOffRoute)
+    }
+
     @Test mutating func aRouteThatNoLinkSatisfiesIsTriedEveryTenMinutes() {
         for _ in 0..<20 {
             self.plan.linked(now: .beginning)
-            _ = self.plan.checkRoute(now: Instant.beginning + .seconds(5)) { true }
+            _ = self.plan.checkRoute(now: Instant.beginning + .seconds(5), generation: { 0 }) { true }
         }
         let isRare = self.delay(isAtMost: 600)
         #expect(isRare)

@@ -9,6 +9,40 @@ import TunnelWire
 
 @testable import TunnelServer
 
+@Suite struct FleetEventTests {
+    private var ledger = FleetLedger(server: "c1", now: 1_000)
+
+    private mutating func update(linked: [String], only names: Set<String>?, at now: UInt64) {
+        let samples = linked.map {
+            SessionSample(name: $0, version: "0.5.0", address: "10.0.0.1:1", link: WorkerLink(isAttached: true), isSeen: true)
+        }
+        self.ledger.update(samples, elsewhere: [:], enrolled: ["w1", "w2"], only: names, now: now)
+    }
+
+    @Test mutating func aWorkerWithoutEventsStaysOnlineAndIsSeenUntilItLeaves() {
+        self.update(linked: ["w1", "w2"], only: nil, at: 1_000)
+        let revision = self.ledger.revision
+        self.ledger.changed = []
+        for second in 2...50 { self.update(linked: [], only: [], at: UInt64(second) * 1_000) }
+        #expect(self.ledger.missing.isEmpty)
+        #expect(self.ledger.changed.isEmpty)
+        #expect(self.ledger.revision == revision)
+        self.update(linked: [], only: ["w1"], at: 51_000)
+        #expect(self.ledger.missing == ["w1"])
+        #expect(self.ledger.changed == ["w1"])
+        #expect(self.ledger.revision > revision)
+        #expect(self.ledger.sighting(of: "w1").lastSeen == 50_000)
+        #expect(self.ledger.sighting(of: "w2").lastSeen == 51_000)
+    }
+
+    @Test mutating func aPauseOfTheServerDoesNotCountAsSeeingIt() {
+        self.update(linked: ["w1"], only: nil, at: 1_000)
+        self.update(linked: [], only: [], at: 500_000)
+        self.update(linked: [], only: ["w1"], at: 501_000)
+        #expect(self.ledger.sighting(of: "w1").lastSeen == 1_000)
+    }
+}
+
 /// Servers that exchange encoded reports once a second, with a registry that is never behind.
 private struct Cluster {
     struct Server {

@@ -64,7 +64,7 @@ final class ServerLoop {
             isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         weak var packets: PacketSwitch?
         self.sessions = SessionTable(
-            instance: shared.instance, admission: shared.admission, fleet: shared.fleetInbox,
+            instance: shared.instance, admission: shared.admission,
             refusals: shared.refusals,
             environment: environment,
             ClientSession.Dependencies(

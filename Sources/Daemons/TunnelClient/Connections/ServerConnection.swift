@@ -2,6 +2,7 @@ import AdminModel
 import Identity
 import Logging
 import NIOCore
+import Netlink
 import Settings
 import Support
 import TLSProviders
@@ -108,6 +109,9 @@ final class ServerConnection {
     private var ticket: ResumeTicket?
     private var isDialing = false
     private var directPath = DirectPathPlan()
+    /// One socket for the process. Nil where the systemd unit forbids netlink.
+    private static let sharedRoutingChanges: RoutingChanges? = try? RoutingChanges()
+    private let routingChanges: RoutingChanges? = ServerConnection.sharedRoutingChanges
     /// The next attempt to replace a link that is forwarded or off its route.
     private var directAttempt: Scheduled<Void>?
     private var phase: Phase = .running
@@ -347,7 +351,8 @@ final class ServerConnection {
     private func checkRoute(of session: SessionDriver) {
         guard
             self.directPath.checkRoute(
-                now: self.environment.now, isOffRoute: { session.isLinkOffRoute(of: self.dialer().uplink) })
+                now: self.environment.now, generation: { self.routingChanges?.generation },
+                isOffRoute: { session.isLinkOffRoute(of: self.dialer().uplink) })
         else { return }
         self.logger.notice(
             "the route to the server has changed; trying the new one", metadata: ["server": "\(self.peer?.name ?? "")"])

@@ -57,10 +57,14 @@ struct FleetLedger {
     private var lost: [String: UInt64] = [:]
     private var updatedAt: UInt64
     private var trustedFrom: UInt64 = 0
+    /// The last update at which the workers that are online counted as seen.
+    private var confirmedAt: UInt64 = 0
     /// The workers that peers have to be told about.
     var changed: Set<String> = []
     /// A worker has come or gone, or a peer knew more about one that is gone.
     var hasNews = false
+    /// Grows when `missing` may have changed, other than by the passing of time.
+    private(set) var revision: Int = 0
 
     init(server: ServerName, stored: [String: WorkerHistory] = [:], now: UInt64) {
         (self.server, self.updatedAt) = (server, now)
@@ -89,12 +93,17 @@ struct FleetLedger {
     }
 
     /// - Parameters:
-    ///   - samples: of all sessions on this server, after those that have ended since the last call.
+    ///   - samples: of the sessions on this server, after those that have ended since the last call.
     ///   - elsewhere: the other servers that have a session, by client.
-    mutating func update(_ samples: [SessionSample], elsewhere: [String: [ServerName]], enrolled: Set<String>, now: UInt64) {
+    ///   - only: the workers that may have changed. The others need not be in `samples` and `elsewhere`. Nil for all.
+    mutating func update(
+        _ samples: [SessionSample], elsewhere: [String: [ServerName]], enrolled: Set<String>, only names: Set<String>? = nil,
+        now: UInt64
+    ) {
         if now > self.updatedAt + Self.longestGap { self.trustedFrom = now + Self.longestGap / 2 }
         // The clock may have been set back.
         self.trustedFrom = min(self.trustedFrom, now + Self.longestGap / 2)
+        if enrolled != self.enrolled || samples.contains(where: \.hasExpired) { self.revision += 1 }
         (self.updatedAt, self.enrolled) = (now, enrolled)
         var own = [String: WorkerLink](minimumCapacity: samples.count)
         // With a shared token, short sessions can bring any number of names.
@@ -103,7 +112,13 @@ struct FleetLedger {
             if let link = sample.link { own[sample.name] = link }
         }
         for name in elsewhere.keys where self.entries[name] == nil { self.entries[name] = Entry(listedAt: now) }
-        self.reviewAll(own: own, elsewhere: elsewhere, now: now)
+        if names == nil { self.reviewAll(own: own, elsewhere: elsewhere, now: now) }
+        for name in names ?? [] {
+            guard var entry = self.entries[name] else { continue }
+            self.review(name, &entry, own: own[name], elsewhere: elsewhere[name] ?? [], now: now)
+            self.entries[name] = entry
+        }
+        if now >= self.trustedFrom { self.confirmedAt = now }
         for sample in samples where sample.hasExpired && self.lost.count < Self.lostCapacity { self.lost[sample.name] = now }
         self.lost = self.lost.filter { name, since in
             now < since + Self.lostRetention && !enrolled.contains(name) && self.entries[name]?.isOnline != true
@@ -145,6 +160,8 @@ struct FleetLedger {
     }
 
     private mutating func review(_ name: String, _ entry: inout Entry, own: WorkerLink?, elsewhere: [ServerName], now: UInt64) {
+        entry.history.lastSeen = self.lastSeen(entry)
+        if !entry.holders.isEmpty { entry.listedAt = max(entry.listedAt, self.confirmedAt) }
         let reported = entry.links[self.server]
         if own.map({ reported?.resembles($0) != true }) ?? (reported != nil) {
             entry.links[self.server] = own
@@ -156,6 +173,7 @@ struct FleetLedger {
         if holders != entry.holders || isOnline != entry.isOnline {
             self.changed.insert(name)
             self.hasNews = true
+            self.revision += 1
             entry.holders = holders
             entry.isOnline = isOnline
         }
@@ -163,6 +181,9 @@ struct FleetLedger {
         entry.hasTimedOut = !isOnline && (entry.hasTimedOut || holders.contains { entry.link(at: $0).hasTimedOut })
         if isOnline, now >= self.trustedFrom { entry.history.lastSeen = now }
     }
+
+    /// An update leaves out the workers to which nothing has happened.
+    private func lastSeen(_ entry: Entry) -> UInt64 { max(entry.history.lastSeen, entry.isOnline ? self.confirmedAt : 0) }
 
     // MARK: Listing
 
@@ -183,7 +204,7 @@ struct FleetLedger {
         guard let entry = self.entries[name] else { return Sighting() }
         return Sighting(
             presence: entry.isOnline ? .online : entry.hasTimedOut ? .timedOut : .disconnected, address: entry.history.address,
-            lastSeen: entry.history.lastSeen)
+            lastSeen: self.lastSeen(entry))
     }
 
     var totals: WorkerTotals {

@@ -34,11 +34,14 @@ actor FleetMonitor {
     private var ledger: FleetLedger
     private var exchange = FleetExchange()
     private var enrolled = (records: Records(), names: Set<String>())
-    private var updatedAt: ContinuousClock.Instant?
+    /// Of the last update that visited every worker.
+    private var sweptAt: ContinuousClock.Instant?
     private var savedAt = ContinuousClock.now
 
     /// How often a history is saved in which only the times and the traffic have changed.
     private static let saveInterval = Duration.seconds(300)
+    /// How often the workers to which nothing has happened are visited, to advance their times and forget old names.
+    private static let sweepInterval: Duration = .seconds(60)
 
     init(
         settings: Live<ServerSettings>, directory: ClusterDirectory, routing: RoutingTable, logger: Logger, admission: Admission,
@@ -62,15 +65,14 @@ actor FleetMonitor {
         self.writer = StateWriter("the workers' history", logger: logger) { [unsaved] in try file.save(unsaved.current) }
     }
 
-    /// Each update visits every worker, so a large fleet gets fewer: one in 5 s for 10 000.
+    /// An update may have to visit every worker, so a large fleet gets fewer: one in 5 s for 10 000.
     private var interval: Duration { .seconds(min(10, 1 + Double(self.ledger.names.count) / 2_500)) }
 
     /// Until it is cancelled.
     func run() async {
         while (try? await Task.sleep(for: self.interval)) != nil {
-            await self.update()
+            await self.update(isSweep: self.sweptAt.map { .now - $0 >= Self.sweepInterval } ?? true)
             await self.report()
-            self.missing.replace(with: self.ledger.missing)
             await self.revokeExpired()
             let spacing = self.ledger.hasNews ? .milliseconds(5 * self.ledger.names.count) : Self.saveInterval
             if .now - self.savedAt >= spacing { self.save() }
@@ -90,7 +92,7 @@ actor FleetMonitor {
 
     /// Saves the history for the next process.
     func close() async {
-        await self.update()
+        await self.update(isSweep: true)
         await self.report()
         self.save()
         await self.writer.close()
@@ -119,39 +121,61 @@ actor FleetMonitor {
 
     /// In a small fleet, an answer is always current.
     private func updateIfStale() async {
-        if self.updatedAt.map({ .now - $0 >= self.interval - .seconds(1) }) ?? true { await self.update() }
+        if self.sweptAt.map({ .now - $0 >= self.interval - .seconds(1) }) ?? true { await self.update(isSweep: true) }
     }
 
-    private func update() async {
-        let samples = await self.loops.map { $0.sessions.unordered.map { $0.takeSample() } }
-        let (inbox, records, now) = (self.inbox.take(), self.store.records, WallClock.milliseconds)
-        for (message, peer) in inbox.reports {
-            do {
-                let report = try FleetReport(message: message)
-                self.exchange.received(report, from: peer)
-                self.ledger.merge(report.items, from: peer, now: now)
-            } catch {
-                self.logger.warning("peer broke the protocol", metadata: ["peer": "\(peer)", "reason": "\(error)"])
-            }
-        }
-        if records != self.enrolled.records {
-            let changes: RecordChanges = records.changes(since: self.enrolled.records)
-            self.ephemeral.apply(changes)
-            self.enrolled.records = records
-            for (key, value) in changes {
-                guard let name = RecordKind.worker.name(in: key) else { continue }
-                if value == nil { self.enrolled.names.remove(name) } else { self.enrolled.names.insert(name) }
-            }
-        }
+    /// - Parameter isSweep: visit every worker, and not only those with events.
+    private func update(isSweep: Bool) async {
+        var names: Set<String> = self.merge(self.inbox.takeReports()).union(self.noteEnrolments())
+        let readings: [SessionReading] = await self.loops.map { [names] in $0.sessions.read(isSweep ? nil : names) }
+        for reading in readings { names.formUnion(reading.names) }
+        let registrations: [String: [ServerName: ClientRecord]] = self.directory.registrations
+        let elsewhere: [String: [ServerName]] =
+            isSweep
+            ? registrations.mapValues { Array($0.keys) }
+            : names.reduce(into: [:]) { $0[$1] = registrations[$1].map { Array($0.keys) } }
+        let revision: Int = self.ledger.revision
         self.ledger.update(
-            inbox.ended + samples.joined(), elsewhere: self.directory.registrations.mapValues { Array($0.keys) },
-            enrolled: self.enrolled.names, now: now)
-        self.updatedAt = .now
+            readings.flatMap(\.samples), elsewhere: elsewhere, enrolled: self.enrolled.names, only: isSweep ? nil : names,
+            now: WallClock.milliseconds)
+        if isSweep { self.sweptAt = .now }
+        if isSweep || self.ledger.revision != revision { self.missing.replace(with: self.ledger.missing) }
         let (ledger, settings) = (self.ledger, self.settings.current)
         self.verdict = self.ephemeral.observe(
             isComplete: self.knowsAllSessions, longestGap: self.interval * 3, now: .now, sighting: ledger.sighting
         ) { Reachability(ledger.sightings, own: Self.ownNetworks(settings)) }
         self.enrolment.overdue.replace(with: self.verdict.overdue)
+    }
+
+    /// Returns the workers that they are about, like the following.
+    private func merge(_ reports: [FleetInbox.Report]) -> Set<String> {
+        var names: Set<String> = []
+        for (message, peer) in reports {
+            do {
+                let report = try FleetReport(message: message)
+                self.exchange.received(report, from: peer)
+                self.ledger.merge(report.items, from: peer, now: WallClock.milliseconds)
+                names.formUnion(report.items.map(\.name))
+            } catch {
+                self.logger.warning("peer broke the protocol", metadata: ["peer": "\(peer)", "reason": "\(error)"])
+            }
+        }
+        return names
+    }
+
+    private func noteEnrolments() -> Set<String> {
+        let records: Records = self.store.records
+        guard records != self.enrolled.records else { return [] }
+        let changes: RecordChanges = records.changes(since: self.enrolled.records)
+        self.ephemeral.apply(changes)
+        self.enrolled.records = records
+        var names: Set<String> = []
+        for (key, value) in changes {
+            guard let name = RecordKind.worker.name(in: key) else { continue }
+            if value == nil { self.enrolled.names.remove(name) } else { self.enrolled.names.insert(name) }
+            names.insert(name)
+        }
+        return names
     }
 
     /// The systemd unit forbids netlink unless one of the two networks is on, so the configured addresses count too.

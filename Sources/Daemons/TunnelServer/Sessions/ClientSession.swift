@@ -49,7 +49,9 @@ final class ClientSession: SessionDelegate {
     /// When the handshake of its last link began.
     private(set) var linkedSince = NIODeadline.uptimeNanoseconds(0)
     /// Nil unless this session holds the client's name.
-    private(set) var registration: Registration?
+    private(set) var registration: Registration? {
+        didSet { self.onChange(self) }
+    }
     /// The client's latest REGISTER, which takes effect while the session holds the name.
     private var register: Register?
     /// What the client was last told in a BACKUP.
@@ -65,6 +67,8 @@ final class ClientSession: SessionDelegate {
     /// After a handoff: until when relayed streams wait for the client to resume.
     private var awaitedUntil: Instant?
     var onEnd: (ClientSession, SessionEnd) -> Void = { _, _ in }
+    /// Called when its next sample may differ from the last.
+    var onChange: (ClientSession) -> Void = { _ in }
     var onDrain: (ClientSession) -> Void = { _ in }
     private let dependencies: Dependencies
 
@@ -175,6 +179,7 @@ final class ClientSession: SessionDelegate {
     /// A new link carries the session. It may use another token, so that rotating tokens keeps sessions.
     func resumed(by peer: AuthenticatedPeer, _ credential: ClientCredential) {
         self.linked(by: peer, credential)
+        self.onChange(self)
         self.awaitedUntil = nil
         self.routing.resumed(by: peer)
         self.route?.localLinked()
@@ -340,6 +345,7 @@ final class ClientSession: SessionDelegate {
         guard !open.isPod || self.routing.allowed.isNode else {
             return session.refuse(id, Refusal(.forbidden, "only the client of a Kubernetes node may open pod streams"))
         }
+        self.onChange(self)
         var open = open
         open.credential = self.credential
         self.dependencies.serve(id, session, open, self.name)
@@ -355,6 +361,7 @@ final class ClientSession: SessionDelegate {
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
+        self.onChange(self)
         self.route?.localLost()
         self.routing.isLinked = false
         self.hasTimedOut = cause == .silent || self.isLate
@@ -362,6 +369,7 @@ final class ClientSession: SessionDelegate {
     }
 
     func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
+        self.onChange(self)
         self.answeredPing = heartbeat.answeredPing
         self.route?.localHeartbeat(heartbeat)
         if exchange(&self.isLate, with: heartbeat.isLate), !self.isLate { self.dependencies.routing.signal.notify() }

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Daemon
 import Identity
 import Logging
@@ -13,11 +14,11 @@ final class SessionTable: LinkHost {
     private(set) var isFrozen = false
     private let instance: WireID
     private let admission: Admission
-    private let fleet: FleetInbox
     private let refusals: RefusalLog
     private let dependencies: ClientSession.Dependencies
     private let names: NameTable
     private var byID: [WireID: ClientSession] = [:]
+    private var reading = SessionReading()
 
     private var rules: ServerRules { self.dependencies.rules.current }
     private var directory: ClusterDirectory { self.dependencies.directory }
@@ -25,13 +26,12 @@ final class SessionTable: LinkHost {
 
     /// - Parameter instance: of this server.
     init(
-        instance: WireID, admission: Admission, fleet: FleetInbox, refusals: RefusalLog,
+        instance: WireID, admission: Admission, refusals: RefusalLog,
         environment: TransportEnvironment,
         _ dependencies: ClientSession.Dependencies
     ) {
         self.instance = instance
         self.admission = admission
-        self.fleet = fleet
         self.refusals = refusals
         self.environment = environment
         self.dependencies = dependencies
@@ -59,6 +59,19 @@ final class SessionTable: LinkHost {
 
     /// The session that holds the name.
     func session(named name: String) -> ClientSession? { self.names.holder(of: name) }
+
+    /// For the workers' history.
+    /// - Parameter others: the clients to sample besides those with events; nil for all.
+    func read(_ others: Set<String>?) -> SessionReading {
+        var reading: SessionReading = exchange(&self.reading, with: SessionReading())
+        let sessions: [ClientSession] = others.map { reading.names.union($0).flatMap(self.all(named:)) } ?? Array(self.unordered)
+        for sample in sessions.map({ $0.takeSample() }) {
+            reading.samples.append(sample)
+            // The end of a transfer is no event, so a session is followed until it is idle.
+            if sample.traffic != WorkerHistory.Traffic() || sample.link?.streams ?? 0 > 0 { self.reading.note(sample.name) }
+        }
+        return reading
+    }
 
     // MARK: Admission
 
@@ -134,6 +147,8 @@ final class SessionTable: LinkHost {
     private func track(_ session: ClientSession) {
         session.onEnd = { [weak self] in self?.remove($0, $1) }
         session.onDrain = { [weak self] in self?.review($0.name) }
+        session.onChange = { [weak self] in self?.reading.note($0.name) }
+        self.reading.note(session.name)
         self.byID[session.id] = session
     }
 
@@ -144,7 +159,7 @@ final class SessionTable: LinkHost {
         var sample = session.takeSample()
         sample.isSeen = end != .resumeExpired
         sample.hasExpired = end == .resumeExpired
-        self.fleet.add(ended: sample)
+        self.reading.note(ended: sample)
     }
 
     private func review(_ name: String) { if !self.isFrozen { self.names.review(name) } }
@@ -154,6 +169,7 @@ final class SessionTable: LinkHost {
 
     /// A client's registration on another server has changed.
     func ownersChanged(_ client: String) {
+        self.reading.note(client)
         self.review(client)
         self.routes.ownersChanged(client)
     }

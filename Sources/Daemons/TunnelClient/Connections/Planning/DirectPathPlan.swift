@@ -16,6 +16,8 @@ struct DirectPathPlan: Sendable {
     private(set) var isOffRoute = false
     private var linkedAt: Instant?
     private var routeCheckedAt: Instant?
+    /// Of the routing tables at the last check.
+    private var checkedGeneration: Int?
     private var ceiling = Self.first
     private var directSince: Instant?
 
@@ -27,11 +29,18 @@ struct DirectPathPlan: Sendable {
     mutating func linkedDirectly(now: Instant) { self.directSince = now }
 
     /// Call for every link, forwarded or not.
-    mutating func linked(now: Instant) { (self.isOffRoute, self.linkedAt, self.routeCheckedAt) = (false, now, now) }
+    mutating func linked(now: Instant) {
+        (self.isOffRoute, self.linkedAt, self.routeCheckedAt) = (false, now, now)
+        // The routes may have changed during the dial.
+        self.checkedGeneration = nil
+    }
 
     /// Calls `isOffRoute` if a check is due. Returns whether the link has just been found off its route.
-    mutating func checkRoute(now: Instant, isOffRoute: () -> Bool) -> Bool {
+    /// - Parameter generation: changes with the routing tables; nil if the kernel's notifications are not available.
+    mutating func checkRoute(now: Instant, generation: () -> Int?, isOffRoute: () -> Bool) -> Bool {
         guard let checkedAt = self.routeCheckedAt, now - checkedAt >= Self.routeCheckInterval else { return false }
+        let current: Int? = generation()
+        guard current == nil || exchange(&self.checkedGeneration, with: current) != current else { return false }
         let wasOffRoute = self.isOffRoute
         (self.isOffRoute, self.routeCheckedAt) = (isOffRoute(), now)
         guard self.isOffRoute, !wasOffRoute else { return false }
