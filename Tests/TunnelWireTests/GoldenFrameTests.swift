@@ -132,6 +132,7 @@ import TunnelWire
         #expect(LinkFrames.quickAck.bytes == hex("00000000 c0 000000"))
         let timing = HeartbeatTiming(intervalMilliseconds: 60_000, timeoutMilliseconds: 180_000)
         #expect(timing.frame().bytes == hex("00000000 e8 000008 0000ea60 0002bf20"))
+        #expect(FlowMove(.begin, flow: 7, serial: 2).frame().bytes == hex("00000000 f1 00000d 00000007 0000000000000002 01"))
     }
 
     @Test func data() throws {

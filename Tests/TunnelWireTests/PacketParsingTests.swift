@@ -39,6 +39,9 @@ import TunnelWire
         #expect((Self.packet(header, transport: transport) != nil) == isAccepted)
     }
 
+    /// FLOW_MOVE names it, so another version has to compute the same.
+    @Test func theFlowsNumberIsFixed() { #expect(Self.packet()?.flow == 0x27B7_61BD) }
+
     @Test func theInnerHeaderTellsIPIPsFlowsApart() throws {
         func flow(id: String = "0000", pod: String = "02", port: String = "0050") throws -> UInt32 {
             let inner = "4500 003c \(id) 0000 4006 0000 0af40001 0af400\(pod) 8000 \(port)"

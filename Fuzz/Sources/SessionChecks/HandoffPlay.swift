@@ -121,7 +121,7 @@ struct HandoffPlay {
             case .data(_, let bytes): if bytes.readableBytes == 0 { self.broken = "an event with no data" }
             case .refused(let id, _), .reset(let id, _):
                 if self.session.isLive(id) { self.broken = "stream \(id) lives on after its end" }
-            case .accepted, .opened, .datagram, .packet, .finished, .control, .closed: break
+            case .accepted, .opened, .datagram, .packet, .flowMove, .finished, .control, .closed: break
             }
         }
     }

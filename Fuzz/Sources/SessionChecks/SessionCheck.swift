@@ -121,7 +121,7 @@ private struct Play {
                 if self.isObliging { self.session.consumed(id, bytes.readableBytes) }
             case .refused(let id, _), .reset(let id, _):
                 if self.session.isLive(id) { self.broken = "stream \(id) lives on after its end" }
-            case .accepted, .opened, .datagram, .packet, .finished, .control, .closed: break
+            case .accepted, .opened, .datagram, .packet, .flowMove, .finished, .control, .closed: break
             }
         }
     }

@@ -37,7 +37,7 @@ package enum MessageChecks {
         case 18: Self.roundTrip(HealthyElsewhere.self, input, hosts: \.names) ?? Self.controlMessage(.elsewhere, input)
         case 19: Self.roundTrip(LinkRequest.self, input)
         case 20: Self.roundTrip(Backup.self, input, texts: { [$0.reason ?? ""] }) ?? Self.controlMessage(.backup, input)
-        case 21: Self.roundTrip(HeartbeatTiming.self, input)
+        case 21: Self.roundTrip(HeartbeatTiming.self, input) ?? Self.roundTrip(FlowMove.self, input)
         case 22: Self.roundTrip(PodsVersion.self, input) ?? Self.controlMessage(.podsQuery, input)
         case 23:
             Self.roundTrip(

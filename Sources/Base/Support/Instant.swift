@@ -7,6 +7,7 @@ package struct Instant: Comparable, Hashable, Sendable {
 
     /// Before every other point. Only to be compared: a difference would overflow.
     package static var distantPast: Instant { Instant(nanoseconds: .min) }
+    package static var distantFuture: Instant { Instant(nanoseconds: .max) }
 
     package static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
 

@@ -42,6 +42,7 @@ extension Session {
         case .reset: return try self.onReset(id, Reset(reading: &payload))
         case .datagram: return try self.onDatagram(id, payload, now: now)
         case .packet: return self.onPacket(payload, now: now)
+        case .flowMove: return .flowMove(try FlowMove(reading: &payload))
         case .ack:
             let (count, before) = (try payload.readWire(UInt64.self, "count"), self.deliveredBytes)
             try self.replay.acknowledge(count) { pool?.give($0) }

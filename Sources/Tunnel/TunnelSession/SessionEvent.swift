@@ -16,6 +16,7 @@ package enum SessionEvent: Sendable {
     /// A datagram of a flow, possibly empty. It may arrive before the flow is answered.
     case datagram(StreamID, ByteBuffer)
     case packet(Packet)
+    case flowMove(FlowMove)
     /// The peer has finished sending on the stream.
     case finished(StreamID)
     /// The peer reset the stream; it has been removed.

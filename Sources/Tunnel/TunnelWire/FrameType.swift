@@ -15,6 +15,7 @@ package enum FrameType: UInt8, Sendable {
 
     // The node network (unsequenced, stream 0)
     case packet = 0xF0
+    case flowMove = 0xF1
 
     // The session itself (sequenced, stream 0)
     case register = 0x10
@@ -73,7 +74,7 @@ package enum FrameType: UInt8, Sendable {
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .podsQuery, .pods, .gossip, .cluster,
             .request, .response, .nodeNetwork, .paths, .introductions, .packet:
             (.session, Limits.framePayload)
-        case .ack, .ping, .pong, .quickAck, .heartbeat: (.session, Limits.unsequenced)
+        case .ack, .ping, .pong, .quickAck, .heartbeat, .flowMove: (.session, Limits.unsequenced)
         case .close: (.handshake, Limits.unsequenced)
         case .hello: (.handshake, Limits.hello)
         case .proof, .welcome: (.handshake, Limits.handshakeReply)

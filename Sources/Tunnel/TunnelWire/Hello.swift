@@ -100,6 +100,10 @@ package enum HelloCapability {
     package static let overlaySegments: UInt64 = 512
     /// The sender can be an ordinary Node.
     package static let ordinaryNodes: UInt64 = 1_024
+    /// The sender accepts a lane, and understands FLOW_MOVE.
+    package static let lanes: UInt64 = 2_048
+    /// Set by a dialer: the link is the lane of the session that the HELLO names, and does not resume it.
+    package static let laneLink: UInt64 = 4_096
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
@@ -196,6 +200,8 @@ package struct Hello: WirePayload, Equatable {
     package var isControlLink: Bool { self.role == .server && self.capabilities & HelloCapability.controlLink != 0 }
 
     package var isRequestLink: Bool { self.capabilities & HelloCapability.requestLink != 0 }
+
+    package var isLane: Bool { self.capabilities & HelloCapability.laneLink != 0 }
 
     package var supportsForwarding: Bool { self.capabilities & HelloCapability.forwarding != 0 }
 

@@ -24,6 +24,7 @@ extension SessionEvent {
         case .refused(let id, let refusal): "refused \(id) \(refusal.code)"
         case .data(let id, let bytes): "data \(id) \(bytes.readableBytes)"
         case .datagram(let id, let bytes): "datagram \(id) \(bytes.readableBytes)"
+        case .flowMove(let move): "\(move.edge) \(move.serial)"
         case .packet(let packet): "packet \(packet.payload.readableBytes)"
         case .finished(let id): "finished \(id)"
         case .reset(let id, let code): "reset \(id) \(code)"

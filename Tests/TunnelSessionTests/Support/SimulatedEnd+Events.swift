@@ -40,7 +40,7 @@ extension SimulatedEnd {
             self.expectedVersion += 1
         case .control(.goAway(let goAway)):
             guard self.session.isPeerDraining == !goAway.isCalledOff else { throw Broken("GOAWAY was not heeded") }
-        case .control, .closed, .datagram, .packet: throw Broken("an event that nobody caused: \(event)")
+        case .control, .closed, .datagram, .packet, .flowMove: throw Broken("an event that nobody caused: \(event)")
         }
     }
 

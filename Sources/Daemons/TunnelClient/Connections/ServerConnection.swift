@@ -400,7 +400,23 @@ final class ServerConnection {
 
     // MARK: Links
 
+    private func dialLane(completion: @escaping (DialedLink?) -> Void) {
+        guard let ticket else { return completion(nil) }
+        let endpoint: Endpoint = if case .detour(let other)? = self.forwarding { other } else { self.currentEndpoint }
+        let (server, logger): (String?, Logger) = (self.peer?.name, self.logger)
+        self.dialer(to: endpoint, for: server)
+            .dialLane(host: endpoint.dialAddress.host, port: endpoint.dialAddress.port, ticket: ticket) { result in
+                if case .failure(let error) = result {
+                    logger.info(
+                        "cannot open a lane; small flows share the link",
+                        metadata: ["server": "\(server ?? "")", "reason": "\(error)"])
+                }
+                completion(try? result.get())
+            }
+    }
+
     private func carry(_ dialed: DialedLink, on driver: SessionDriver) {
+        driver.dialLane = { [weak self] completion in self?.dialLane(completion: completion) }
         do throws(WireError) {
             try driver.attach(dialed)
         } catch {

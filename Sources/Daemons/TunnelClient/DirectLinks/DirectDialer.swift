@@ -4,6 +4,12 @@ import TunnelTransport
 
 /// Tries the candidates of another worker in turn.
 struct DirectDialer {
+    struct Link {
+        let dialed: DialedLink
+        /// For `SessionDriver.dialLane`.
+        let dialLane: (@escaping (DialedLink?) -> Void) -> Void
+    }
+
     let party: LocalParty
     let tls: TLSContext
     let eventLoop: any EventLoop
@@ -19,7 +25,7 @@ struct DirectDialer {
     /// `completion` gets the link, or else why each candidate has failed.
     func dial(
         _ candidates: ArraySlice<DialScope.Candidate>, key: [UInt8], uplink: Uplink, failures: [String] = [],
-        completion: @escaping (DialedLink?, _ failures: [String]) -> Void
+        completion: @escaping (Link?, _ failures: [String]) -> Void
     ) {
         guard let candidate = candidates.first else { return completion(nil, failures) }
         var dialer = LinkDialer(
@@ -27,9 +33,18 @@ struct DirectDialer {
             pins: CertificatePins([]), connectTimeout: .seconds(2))
         dialer.limiter = self.limiter
         if !candidate.isOnLink { dialer.uplink = uplink }
-        dialer.dial(host: "\(candidate.address.host)", port: candidate.address.port) { result in
+        let (host, port): (String, Int) = ("\(candidate.address.host)", candidate.address.port)
+        dialer.dial(host: host, port: port) { [dialer] result in
             switch result {
-            case .success(let link): completion(link, failures)
+            case .success(let dialed):
+                let ticket: ResumeTicket? = SessionSecret(dialed.welcome.secret).map {
+                    ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: $0)
+                }
+                let link = Link(dialed: dialed) { completion in
+                    guard let ticket else { return completion(nil) }
+                    dialer.dialLane(host: host, port: port, ticket: ticket) { completion(try? $0.get()) }
+                }
+                completion(link, failures)
             case .failure(let error):
                 let failure: String = "\(candidate.address): \(Self.explain(error))"
                 self.dial(

@@ -193,29 +193,35 @@ final class DirectLinks: LinkHost {
         self.reconcile()
     }
 
-    private func adopt(_ link: DialedLink, of address: NodeAddress, key: [UInt8]) {
+    private func adopt(_ link: DirectDialer.Link, of address: NodeAddress, key: [UInt8]) {
         // Of two links, the one that the lower address has dialled stays.
         let isSurplus: Bool = self.table.own > address && self.sessions[address] != nil
-        guard !isSurplus, let driver = self.begin(.dialer, with: address, key: key, at: link.remoteAddress) else {
-            return link.discard(Close(.shutdown, "the link is no longer needed"))
+        guard !isSurplus, let driver = self.begin(.dialer, with: address, key: key, at: link.dialed.remoteAddress)?.driver else {
+            return link.dialed.discard(Close(.shutdown, "the link is no longer needed"))
         }
-        do { try driver.attach(link) } catch {
-            link.discard(Close(.protocolViolation, "\(error)"))
+        driver.dialLane = link.dialLane
+        do { try driver.attach(link.dialed) } catch {
+            link.dialed.discard(Close(.protocolViolation, "\(error)"))
             driver.end(.violation(error))
         }
     }
 
     func session(for peer: AuthenticatedPeer) -> SessionDecision {
-        guard peer.hello.resume == nil, let address = self.table.address(of: peer.hello.name), let key = peer.token?.key.reveal(),
-            let driver = self.begin(.acceptor, with: address, key: key, at: peer.address)
-        else { return .refuse(Close(.busy, "this worker takes no direct link now")) }
-        var rng = SystemRandomNumberGenerator()
+        let refusal: SessionDecision = .refuse(Close(.busy, "this worker takes no direct link now"))
+        guard let address = self.table.address(of: peer.hello.name), let key = peer.token?.key.reveal() else { return refusal }
+        if let request = peer.hello.resume {
+            guard peer.hello.isLane, let session = self.sessions[address]?.first(where: { $0.id == request.session }),
+                peer.provesSession(session.secret)
+            else { return refusal }
+            return .lane(of: session.driver, id: session.id, secret: session.secret)
+        }
+        guard let session = self.begin(.acceptor, with: address, key: key, at: peer.address) else { return refusal }
         self.reconcile()
-        return .begin(driver, id: .random(using: &rng), secret: .generate(using: &rng))
+        return .begin(session.driver, id: session.id, secret: session.secret)
     }
 
     /// Nil if the introduction has ended during the handshake.
-    private func begin(_ side: SessionSide, with address: NodeAddress, key: [UInt8], at remote: String) -> SessionDriver? {
+    private func begin(_ side: SessionSide, with address: NodeAddress, key: [UInt8], at remote: String) -> DirectSession? {
         guard !self.isStopped, let pair = self.table.pairs[address], pair.key == key else { return nil }
         let session = DirectSession(
             side: side, key: key, configuration: self.servers.settings.sessionConfiguration, environment: self.servers.environment
@@ -230,7 +236,7 @@ final class DirectLinks: LinkHost {
         for old in replaced { self.remove(old, of: address, reason: "a new link has replaced it") }
         self.table.pairs[address]?.link = .up(since: self.now)
         if !pair.isUp { self.log("direct link is up", address, ["address": "\(remote)"]) }
-        return session.driver
+        return session
     }
 
     private func remove(_ session: DirectSession, of address: NodeAddress, reason: String) {

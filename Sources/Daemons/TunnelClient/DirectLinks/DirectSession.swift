@@ -1,3 +1,4 @@
+import Identity
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -8,12 +9,18 @@ final class DirectSession: SessionDelegate {
     let side: SessionSide
     /// The pair key that authenticated it.
     let key: [UInt8]
+    /// An acceptor sends these in its WELCOME, and a lane presents them.
+    let id: WireID
+    let secret: SessionSecret
     var onEnd: ((_ reason: String) -> Void)?
 
     init(side: SessionSide, key: [UInt8], configuration: SessionConfiguration, environment: TransportEnvironment) {
         self.driver = SessionDriver(side: side, configuration: configuration, environment: environment)
         self.side = side
         self.key = key
+        var rng = SystemRandomNumberGenerator()
+        self.id = .random(using: &rng)
+        self.secret = .generate(using: &rng)
         self.driver.delegate = self
     }
 

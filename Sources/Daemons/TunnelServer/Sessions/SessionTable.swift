@@ -137,6 +137,10 @@ final class SessionTable: LinkHost {
             peer.provesSession(session.secret)
         else { return .refuse(.unknownSession) }
         guard peer.since >= session.linkedSince else { return .refuse(.overtaken) }
+        if peer.hello.isLane {
+            guard session.routing.nodeAddress != nil else { return .refuse(Close(.busy, "the session carries no packets")) }
+            return .lane(of: session.driver, id: session.id, secret: session.secret)
+        }
         session.driver.detachLink()
         session.resumed(by: peer, credential)
         self.names.review(session.name, linking: session)

@@ -13,7 +13,7 @@ struct DialerNames: Equatable {
     init(_ purpose: LinkPurpose, of party: LocalParty, host: String, server: ServerName? = nil) {
         self.serverName = purpose.hostName(of: party)
         // Peers dial each other directly, and their links are never forwarded.
-        guard purpose == .client || purpose == .request else { return }
+        guard purpose == .client || purpose == .lane || purpose == .request else { return }
         self.hint = LinkHint(placement: Placement.key(client: party.name), server: server.map(LinkHint.Server.init(name:)))
         guard !host.contains(":"), (try? SocketAddress(ipAddress: host, port: 0)) == nil else { return }
         self.serverName = host.hasSuffix(".") ? String(host.dropLast()) : host

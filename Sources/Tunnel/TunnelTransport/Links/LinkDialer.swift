@@ -13,7 +13,7 @@ package struct LinkDialer {
     private let connectTimeout: TimeAmount
     private let handshakeLimit: TimeAmount
     private let localAddress: SocketAddress?
-    private let purpose: LinkPurpose
+    private var purpose: LinkPurpose
     /// Shared with other dialers on the same event loop; nil dials at once.
     package var limiter: DialLimiter?
     /// `TCP_MAXSEG`, which also lowers the segment size that the other end is told.
@@ -82,6 +82,19 @@ package struct LinkDialer {
                 limiter.release()
             }
         }
+    }
+
+    /// Dials the lane of the session that `ticket` is for.
+    package func dialLane(
+        host: String, port: Int, ticket: ResumeTicket, completion: @escaping (Result<DialedLink, HandshakeError>) -> Void
+    ) {
+        var dialer: LinkDialer = self
+        dialer.purpose = .lane
+        // The other end may have been downgraded in place, and would take the HELLO for a resume.
+        let vet: (Hello) -> Close? = {
+            $0.capabilities & HelloCapability.lanes != 0 ? nil : Close(.superseded, "this version has no lanes")
+        }
+        dialer.dial(host: host, port: port, ticket: ticket, vet: vet, completion: completion)
     }
 
     private func connect(

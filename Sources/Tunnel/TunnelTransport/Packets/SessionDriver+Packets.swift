@@ -6,6 +6,29 @@ import TunnelWire
 extension SessionDriver {
     /// - Parameter isLast: the caller has no more packets for now, so there is nothing to write them together with.
     package func send(_ packets: ArraySlice<Packet>, isLast: Bool) {
+        guard let lane = self.laneIfWanted else { return self.sendOnLink(packets, isLast: isLast) }
+        lane.send(packets, from: self, isLast: isLast)
+    }
+
+    /// The session for a lane that the peer has dialled; nil while this one has no link.
+    package func acceptLane() -> SessionDriver? { self.link == nil ? nil : self.makeLane().begin(beside: self) }
+
+    private var laneIfWanted: Lane? { self.dialLane == nil ? self.lane : self.makeLane() }
+
+    func makeLane() -> Lane {
+        let lane: Lane = self.lane ?? Lane(of: self)
+        self.lane = lane
+        return lane
+    }
+
+    /// Passes on the packets that have been read, and empties the array.
+    func deliver(_ packets: inout [Packet]) {
+        guard !packets.isEmpty else { return }
+        if let lane = self.laneIfWanted { lane.received(packets, on: self.carrier) } else { self.onPackets?(packets) }
+        packets.removeAll(keepingCapacity: true)
+    }
+
+    func sendOnLink(_ packets: ArraySlice<Packet>, isLast: Bool) {
         guard !self.isEnded else { return PacketMetrics.shared.dropped(.noRoute, packets.count) }
         let now: Instant = self.environment.now
         // Without a link, the next one may lead to an older version.

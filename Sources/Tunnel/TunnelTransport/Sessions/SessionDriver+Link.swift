@@ -11,6 +11,7 @@ extension SessionDriver: LinkOwner {
         self.adoptConnections()
         let now = self.environment.now
         self.environment.metrics.bytesIn.increment(by: Int64(bytes.readableBytes))
+        self.linkBytes &+= bytes.readableBytes
         self.session.pressure = self.environment.budget.pressure
         self.session.feed(bytes, now: now)
         let wasReadingLink = self.isReadingLink
@@ -20,10 +21,7 @@ extension SessionDriver: LinkOwner {
             let pool = self.environment.pool
             var packets: [Packet] = exchange(&self.environment.sparePackets, with: [])
             while !self.isEnded, let event = try self.session.nextEvent(now: now, pool: pool) { try self.handle(event, &packets) }
-            if !packets.isEmpty {
-                self.onPackets?(packets)
-                packets.removeAll(keepingCapacity: true)
-            }
+            self.deliver(&packets)
             self.environment.sparePackets = packets
             self.closeEndedFlows()
         } catch {
@@ -53,8 +51,7 @@ extension SessionDriver: LinkOwner {
         self.dispatchRequestedStreams()
         self.flushSockets()
         self.finishSockets()
-        self.environment.metrics.links.decrement()
-        self.environment.metrics.linksLost.increment()
+        if self.carrier == .main { self.environment.metrics.linksLost.increment() }
         if case .closedByPeer(let close) = cause, !close.code.keepsSession { return self.end(.closedByPeer(close)) }
         self.session.detach(now: self.environment.now)
         self.planTimer()
@@ -66,6 +63,9 @@ extension SessionDriver: LinkOwner {
         case .data(let id, let bytes): self.deliver(bytes, to: id)
         case .datagram(let id, let bytes): self.deliver(datagram: bytes, to: id)
         case .packet(let packet): packets.append(packet)
+        case .flowMove(let move):
+            self.deliver(&packets)
+            self.makeLane().received(move, on: self.carrier)
         case .open(let id, let open): self.streamRequested(id, open)
         case .accepted(let id): self.locals[id]?.report?(.accepted)
         case .opened(let id): self.streamOpened(id)
@@ -75,7 +75,9 @@ extension SessionDriver: LinkOwner {
         case .control(.gossip) where !(self.delegate is any GossipReceiver):
             throw WireError(.unexpected, "GOSSIP on a session that is not between servers")
         case .control(let message): self.delegate?.session(self, received: message)
-        case .closed(let close): self.linkClosedByPeer(close)
+        case .closed(let close):
+            self.deliver(&packets)
+            self.linkClosedByPeer(close)
         }
     }
 

@@ -70,6 +70,7 @@ extension SessionDriver {
         }
         guard written > 0 else { return false }
         self.environment.metrics.bytesOut.increment(by: Int64(written))
+        self.linkBytes &+= written
         link.flush(bytes: written, load: self.session.pathLoad(), now: now)
         return written >= batch
     }

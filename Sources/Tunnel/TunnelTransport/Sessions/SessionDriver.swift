@@ -45,8 +45,21 @@ package final class SessionDriver {
     package weak var delegate: (any SessionDelegate)?
     /// Gets the peer's packets, those of one read at a time; without it they are ignored.
     package var onPackets: (([Packet]) -> Void)?
+    /// Dials a lane by the way of the present link, and gives nil if that fails. Without it, this end opens no lane.
+    package var dialLane: ((_ completion: @escaping (DialedLink?) -> Void) -> Void)?
     var session: Session
-    var link: LinkHandler?
+    var link: LinkHandler? {
+        didSet {
+            guard self.carrier == .main, (self.link == nil) != (oldValue == nil) else { return }
+            self.environment.metrics.links.increment(by: self.link == nil ? -1 : 1)
+            if self.link == nil { self.lane?.close("the session has lost its link") }
+        }
+    }
+    let carrier: PacketCarrier
+    /// Shared by a session and its lane's. Nil until one may be needed.
+    var lane: Lane?
+    /// Read from and written to all its links.
+    var linkBytes: Int = 0
     var locals: [StreamID: LocalStream] = [:]
     var dirty: [StreamSocket] = []
     /// Sockets that received FIN in this loop iteration and have not passed it on yet.
@@ -91,11 +104,13 @@ package final class SessionDriver {
 
     package init(side: SessionSide, configuration: SessionConfiguration, environment: TransportEnvironment) {
         self.environment = environment
+        self.carrier = .main
         self.session = Session(side: side, configuration: configuration, now: environment.now)
     }
 
-    /// Takes a thawed session.
-    init(_ session: Session, environment: TransportEnvironment) {
+    /// Takes a thawed session, or a lane's.
+    init(_ session: Session, environment: TransportEnvironment, carrier: PacketCarrier = .main) {
+        self.carrier = carrier
         self.environment = environment
         self.session = session
     }
@@ -119,7 +134,7 @@ package final class SessionDriver {
     package var isAttached: Bool { self.session.isAttached }
     package var isPeerDraining: Bool { self.session.isPeerDraining }
     /// Whether there is a link and heartbeats on it are answered.
-    package var isResponsive: Bool { self.session.isAttached && !self.session.isSuspect(now: self.environment.now) }
+    package var isResponsive: Bool { self.session.isResponsive(now: self.environment.now) }
     /// Whether there is a link and it is not writable.
     var isLinkBlocked: Bool { self.link.map { !$0.isWritable } ?? false }
     package var resumeWindow: Duration { self.session.resumeWindow }
@@ -128,7 +143,6 @@ package final class SessionDriver {
     package func detachLink() {
         guard let link = self.link else { return }
         self.link = nil
-        self.environment.metrics.links.decrement()
         link.abandon()
         self.dispatchRequestedStreams()
         self.flushSockets()
@@ -140,7 +154,6 @@ package final class SessionDriver {
     /// Drops the link after sending `closeFrame`.
     func detachLink(saying closeFrame: Close, _ link: LinkHandler) {
         self.link = nil
-        self.environment.metrics.links.decrement()
         self.close(link, saying: closeFrame)
         self.dispatchRequestedStreams()
         self.flushSockets()
@@ -164,7 +177,6 @@ package final class SessionDriver {
             self.environment.metrics.totals.resumed(bytes: self.session.replayedBytes - replayedBefore)
         }
         self.link = link
-        self.environment.metrics.links.increment()
         link.limits.isPaced = self.session.configuration.isLowLatency
         link.setOwner(self)
         if unread.readableBytes > 0 { self.link(link, received: unread) }
@@ -182,7 +194,6 @@ package final class SessionDriver {
         self.openings = []
         let link = self.link
         self.link = nil
-        if link != nil { self.environment.metrics.links.decrement() }
         if let link, let closeFrame = reason.closeFrame { self.close(link, saying: closeFrame) } else { link?.abandon() }
         self.finishSockets()
         self.resetStreams(sparing: reason.sparesStreams ? self.session.completeStreams() : [])

@@ -12,6 +12,7 @@ package struct Packet: Sendable, Equatable {
     package let source: NodeAddress
     package let destination: NodeAddress
     /// The same for all packets of a connection in one direction. An overlay's source port tells its inner connections apart.
+    /// FLOW_MOVE names it, so its definition is part of the protocol.
     package let flow: UInt32
     /// Whether it holds several TCP segments inside a UDP overlay, which not every receiver takes. See `OverlaySegments`.
     package let hasOverlaySegments: Bool
@@ -43,6 +44,16 @@ package struct Packet: Sendable, Equatable {
     package func withParts<Result>(_ body: (OffloadHeader, _ ip: UnsafeRawBufferPointer) -> Result) -> Result {
         self.payload.withUnsafeReadableBytes {
             body(OffloadHeader($0) ?? OffloadHeader(), UnsafeRawBufferPointer(rebasing: $0[OffloadHeader.length...]))
+        }
+    }
+
+    /// Whether its innermost header is TCP's, and only acknowledges. The pending checksum locates that header in any overlay.
+    package var isBareAcknowledgement: Bool {
+        self.withParts { offload, ip in
+            guard offload.needsChecksum, offload.checksumOffset == TCPHeader.checksumOffset,
+                let tcp = TCPHeader(ip, at: offload.checksumStart)
+            else { return false }
+            return offload.checksumStart + tcp.headerLength == ip.count && tcp.flags.isDisjoint(with: [.syn, .fin, .rst])
         }
     }
 

@@ -1,0 +1,45 @@
+import Support
+import TunnelWire
+
+/// What a session contributes to its lane, which is a session of its own.
+extension Session {
+    /// A dead lane holds up its flows until it is suspect, which takes two intervals.
+    private static let laneHeartbeatInterval: Duration = .milliseconds(500)
+
+    package var laneConfiguration: SessionConfiguration {
+        var configuration: SessionConfiguration = self.configuration
+        configuration.heartbeatInterval = min(configuration.heartbeatInterval, Self.laneHeartbeatInterval)
+        configuration.idleHeartbeatInterval = configuration.heartbeatInterval
+        // The lane's packets count against this session's limit.
+        configuration.bandwidth = 0
+        return configuration
+    }
+
+    /// Queues an edge of a move behind the packets of its flow.
+    package mutating func send(_ move: FlowMove, now: Instant) {
+        let dropped: Int = self.packets.queue.append(
+            move.frame(), flow: move.flow, limit: self.configuration.packetQueue, now: now)
+        if dropped > 0 { self.packets.drops[.queueFull, default: 0] += dropped }
+    }
+
+    /// The packets that were queued before this time have arrived or been dropped: each went before the last answered PING, or
+    /// was stale by then. Mutating for the same reason as `upkeep`, like the following.
+    package mutating func packetsSettled() -> Instant {
+        self.answeredPing.map { $0 + (.zero - self.configuration.datagramLifetime) } ?? .distantPast
+    }
+
+    package mutating func isResponsive(now: Instant) -> Bool { self.isAttached && !self.isSuspect(now: now) }
+
+    package mutating func shortestRoundTrip() -> Duration? { self.inFlight.shortestRoundTrip }
+
+    /// Charges a packet to the bandwidth limit. It does not wait: the main link repays the debt.
+    package mutating func sentOnLane(_ packet: Packet, now: Instant) {
+        self.sendRate?.fill(now: now)
+        self.sendRate?.spend(packet.frameLength)
+    }
+
+    /// False if it exceeds the bandwidth limit.
+    package mutating func admitsFromLane(_ packet: Packet, now: Instant) -> Bool {
+        self.admitsDatagram(bytes: packet.frameLength, now: now)
+    }
+}
