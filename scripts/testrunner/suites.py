@@ -125,7 +125,7 @@ LONG = [
     Suite("platforms", "glibc 2.34, emulated arm64, systemd 247", ["release", "arm64"], 900, [
         as_root(system("platforms Tests/System/quick_start -m platforms")),
     ]),
-    Suite("guest", "Debian 13 with its own kernel, under qemu", DEBUG, 5400, [as_root(system("guest"))]),
+    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", DEBUG, 5400, [as_root(system("guest"))]),
     Suite("chaos-release", "five scenarios under an apiserver's traffic", RELEASE, 1500, [
         as_root("DURATION=40s scripts/chaos short"),
     ]),

@@ -1,4 +1,4 @@
-"""Debian 13 with its own kernel, under qemu: cgroup v2, a real boot, and the modules that the machine's kernel may lack.
+"""Debian's own kernels under qemu: their offloads, cgroup v2, a real boot, and modules that the machine's kernel may lack.
 
-The guests are emulated, so all tests share one controller and one worker. scripts/make-guest-image makes their disk.
+The guests are emulated, so the tests share two pairs of a controller and a worker. scripts/make-guest-image makes their disk.
 """

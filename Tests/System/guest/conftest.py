@@ -11,7 +11,23 @@ from support.namespaces import private_namespaces
 from support.processes import run, run_script, supervised, temporary_directory
 from support.readme import Terminal, readme_commands
 
-from .machine import ADDRESSES, FILES, IMAGE, Guest, start_network
+from .machine import FILES, IMAGE, KERNELS, Guest, start_network
+
+PAIRS = {"backport": {"c1": "trixie-backports", "w1": "trixie-backports"}, "stable": {"c1": "bookworm", "w1": "trixie"}}
+"""Each guest's kernel. Setting a pair up takes longer than its tests, so two kernels share one."""
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "pair(name): the only pair of guests on which the test runs")
+
+
+def pytest_collection_modifyitems(config, items):
+    def is_wanted(item):
+        marker = item.get_closest_marker("pair")
+        return not marker or item.callspec.params["guests"] in marker.args
+
+    config.hook.pytest_deselected(items=[item for item in items if not is_wanted(item)])
+    items[:] = filter(is_wanted, items)
 
 
 def pack_files(directory, debs):
@@ -28,18 +44,24 @@ def pack_files(directory, debs):
 
 
 @pytest.fixture(scope="package")
-def guests(debs):
+def files(debs):
     if platform.machine() != "x86_64":
         pytest.skip("needs an x86-64 machine")
-    if not (IMAGE / "recipe").exists() or not (CACHE / "kubeadm/installed").exists():
+    if not all(path.exists() for path in (IMAGE / "recipe", IMAGE / "trixie.kernel", CACHE / "kubeadm/installed")):
         pytest.skip("the guest is not set up; run scripts/setup guest kubernetes")
+    with temporary_directory() as directory:
+        yield pack_files(directory, debs)
+
+
+@pytest.fixture(scope="package", params=PAIRS)
+def guests(request, files):
     with temporary_directory() as directory, private_namespaces(), supervised(directory) as children, ExitStack() as stack:
-        files = pack_files(directory, debs)
         start_network(children)
-        guests = {name: Guest(name, files, children) for name in ADDRESSES}
+        guests = {name: Guest(name, kernel, files, children) for name, kernel in PAIRS[request.param].items()}
         for guest in guests.values():
             stack.callback(guest.hang_up)
             guest.wait_for_boot()
+            assert guest.run("uname -r").startswith(KERNELS[guest.kernel])
             stack.enter_context(logs.on_failure(partial(guest.run, "journalctl --lines=30 --unit='gotunnel-*'")))
         yield guests
 

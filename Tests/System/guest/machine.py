@@ -2,11 +2,14 @@
 
 import os
 import shlex
+import time
 from pathlib import Path
 
 from support.processes import attempt, run, wait_for
 
 IMAGE = Path(os.environ.get("GOTUNNEL_GUEST_CACHE", "/var/tmp/gotunnel-guest"))
+KERNELS = {"bookworm": "6.1.", "trixie": "6.12.", "trixie-backports": ""}
+"""Debian's suites, and how the release of their kernel begins. The rest of a guest is always Debian 13."""
 ROUTER = "203.0.113.1"
 ADDRESSES = {"c1": "203.0.113.11", "w1": "203.0.113.21"}
 FILES = "/mnt"
@@ -29,9 +32,10 @@ def start_network(children):
 
 
 class Guest:
-    def __init__(self, name, files, children):
+    def __init__(self, name, kernel, files, children):
         """Powers it on. `files` is the image of a file system."""
         self.name = name
+        self.kernel = kernel
         self.address = ADDRESSES[name]
         self._children = children
         self._boot_id = None
@@ -44,7 +48,8 @@ class Guest:
         tap = "tap,script=no,downscript=no"
         children.start(name, [
             "qemu-system-x86_64", "-accel", "tcg", "-m", "2048", "-nodefaults", "-display", "none", "-serial", "stdio",
-            "-kernel", IMAGE / "kernel", "-initrd", IMAGE / "initrd", "-append", f"{options} systemd.hostname={name}",
+            "-kernel", IMAGE / f"{kernel}.kernel", "-initrd", IMAGE / f"{kernel}.initrd",
+            "-append", f"{options} systemd.hostname={name}",
             "-snapshot", "-drive", f"file={IMAGE}/disk,format=raw,if=virtio", "-drive", f"file={files},format=raw,if=virtio",
             "-netdev", f"{tap},id=lan,ifname={name}", "-device", f"virtio-net-pci,netdev=lan,romfile=,mac={_mac(name)}",
             "-netdev", f"{tap},id=control,ifname={name}-control", "-device", "virtio-net-pci,netdev=control,romfile=",
@@ -62,6 +67,9 @@ class Guest:
         """By sudo. The output of a script that has to succeed."""
         return run(*self._ssh("sudo", "bash", "-ec", shlex.quote(script)), timeout=TIMEOUT)
 
+    def start(self, name, *command):
+        self.run(shlex.join(["systemd-run", f"--unit={name}", *command]))
+
     def write(self, path, text):
         self.run(f"printf %s {shlex.quote(text)} | install -D -m 644 /dev/stdin {path}")
 
@@ -70,6 +78,8 @@ class Guest:
             self._children.check_alive()
             if "Kernel panic" in self._children.log_tail(self.name):
                 raise RuntimeError(f"the kernel of {self.name} has panicked")
+            # Each attempt takes CPU time from the boot.
+            time.sleep(2)
             self.hang_up()
             boot_id = self.run("cat /proc/sys/kernel/random/boot_id")
             return boot_id != self._boot_id and boot_id

@@ -21,6 +21,7 @@ def test_quick_start_ends_with_a_login(terminal):
     assert host_behind_the_tunnel(terminal) == "w1"
 
 
+@pytest.mark.pair("stable")
 def test_tunnel_returns_after_both_machines_reboot(guests, terminal):
     for guest in guests.values():
         guest.reboot()

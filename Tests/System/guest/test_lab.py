@@ -10,7 +10,7 @@ from support.processes import wait_for
 
 from .machine import FILES, TIMEOUT
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.pair("stable")]
 
 SETTINGS = f"KUBELAB_CACHE={FILES}/lab-cache KUBELAB_CONTROLLERS=1 KUBELAB_SYSTEMD=yes KUBELAB_TIMEOUT_FACTOR=10"
 KUBELAB = f"{SETTINGS} {FILES}/lab/kubelab"
@@ -34,7 +34,7 @@ def test_hosts_boot_and_a_kubelet_runs_a_pod_with_a_limit(guests):
     def on_worker(script):
         return guest.run(f"{KUBELAB} exec w1 sh -ec {shlex.quote(script)}")
 
-    guest = guests["c1"]
+    guest = guests["w1"]
     assert guest.run("stat --file-system --format %T /sys/fs/cgroup") == "cgroup2fs\n"
     try:
         with logs.on_failure(lambda: guest.run("cd /var/tmp/kubelab; tail -n 20 */init.log w1/var/log/*.log || :")):

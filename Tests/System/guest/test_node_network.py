@@ -1,25 +1,36 @@
-"""The node network under the units, with what only the guests' kernel has: IPIP, IPVS and WireGuard."""
+"""The node network under the units, with each kernel's offloads, and with IPIP, IPVS and WireGuard."""
 
-import hashlib
 import json
-import random
-import socket
+import re
 
 import pytest
 from tunnelkit import kubeapi
 
-from node_network.network import configure
-from support import distribution, hosts
+from support import distribution
 from support.machines import Machine
-from support.processes import run, supervised, temporary_directory, wait_for
+from support.processes import supervised, temporary_directory, wait_for
 
+from . import overlay
 from .machine import ROUTER
 
 pytestmark = pytest.mark.root
 
 ADDRESSES = {"c1": "10.0.0.11", "w1": "198.19.0.1"}
 """The InternalIPs. Only the tunnel leads to either."""
+ORDINARY = "10.0.0.21"
+"""The InternalIP of a Node beside c1 that has no gotunnel."""
 PORT = 30001
+PATHS = {"bookworm": ["none"], "trixie": ["udp_gso"], "trixie-backports": ["tunnel_gso_padded", "tunnel_gso"]}
+"""A later backport may need no padding."""
+FIREWALL = """*filter
+-A INPUT -i gotunnel0 -m conntrack --ctstate INVALID -j DROP
+-A INPUT -i overlay+ -m conntrack --ctstate INVALID -j DROP
+-A INPUT -i gotunnel0 -p udp --dport 8472 -j ACCEPT
+-A INPUT -i gotunnel0 -p udp -m multiport --dports 4789,30002 -m addrtype --dst-type LOCAL -j ACCEPT
+-A INPUT -i gotunnel0 -p udp -j DROP
+COMMIT
+"""
+"""The matches of kube-proxy and Calico that IP options could confuse."""
 
 
 @pytest.fixture(scope="module")
@@ -27,6 +38,7 @@ def nodes(guests, terminal):
     c1 = guests["c1"]
     with temporary_directory() as directory, supervised(directory) as children:
         listed = [distribution.controller_node("c1", ADDRESSES["c1"]), kubeapi.node("w1", ADDRESSES["w1"])]
+        listed.append(kubeapi.node("n1", ORDINARY))
         distribution.start_apiserver(directory, [ADDRESSES["c1"]], listed)
         children.start("apiserver", ["socat", f"TCP-LISTEN:6443,bind={ROUTER},fork", "TCP:127.0.0.1:6443"])
         c1.write("/usr/local/bin/kubectl", distribution.kubectl_script(directory, {"cluster.server": f"https://{ROUTER}:6443"}))
@@ -36,8 +48,21 @@ def nodes(guests, terminal):
         terminal.enter("c1", "gotunnelctl invite w1")
         terminal.enter("w1", "gotunnelctl join STRING --expose 22")
         for guest in guests.values():
-            guest.run(f"systemd-run socat TCP-LISTEN:{PORT},fork EXEC:hostname")
+            guest.start("answer", "socat", f"TCP-LISTEN:{PORT},fork", "EXEC:hostname")
         yield guests
+
+
+@pytest.fixture(scope="module")
+def w2(nodes, programs):
+    """A worker on this machine's kernel. The guests are ready for its transfers."""
+    with temporary_directory() as directory, supervised(directory) as children:
+        w2 = overlay.Neighbour("w2", "203.0.113.22", children)
+        machine = Machine(directory / "w2", "client", programs, children, w2.launcher)
+        machine.set_up("join", json.loads(nodes["c1"].run("gotunnelctl invite w2 --json"))["invitation"])
+        for guest in nodes.values():
+            overlay.prepare(guest)
+            guest.write("/etc/firewall", FIREWALL)
+        yield w2
 
 
 def wait_for_answer(guest, target, name):
@@ -45,6 +70,7 @@ def wait_for_answer(guest, target, name):
     wait_for(f"{name} answers at {target}", lambda: guest.run(command) == f"{name}\n", 120)
 
 
+@pytest.mark.pair("stable")
 def test_calicos_default_of_bgp_and_ipip(nodes):
     """Like the patched BIRD in calico-node, this one routes a peer's block `via PEER dev tunl0 onlink`."""
     for number, (name, peer) in enumerate([("c1", "w1"), ("w1", "c1")]):
@@ -71,6 +97,7 @@ def test_calicos_default_of_bgp_and_ipip(nodes):
     wait_for_answer(nodes["w1"], f"192.168.0.0:{PORT}", "c1")
 
 
+@pytest.mark.pair("stable")
 def test_an_ipvs_service_whose_endpoint_is_a_controller(nodes):
     """As kube-proxy makes it."""
     nodes["w1"].run(f"""
@@ -84,33 +111,60 @@ def test_an_ipvs_service_whose_endpoint_is_a_controller(nodes):
     wait_for_answer(nodes["w1"], "10.96.0.7:80", "c1")
 
 
-def test_an_overlay_between_a_guests_kernel_and_this_machines(nodes, programs, directory, children):
-    """Linux 6.12 cannot take an overlay's segments together, so the daemon there splits what a later kernel sends."""
-    run("ip", "netns", "add", "w2")
-    run(*"ip link add w2 up master lan type veth peer name eth0 netns w2".split())
-    hosts.run("w2", "ip link set lo up")
-    configure("w2", "eth0", "203.0.113.22", ROUTER)
-    w2 = Machine(directory / "w2", "client", programs, children, ["nsenter", "--net=/run/netns/w2"])
-    w2.set_up("join", json.loads(nodes["c1"].run("gotunnelctl invite w2 --json"))["invitation"])
-    own = hosts.run("w2", "ip -4 -brief address show gotunnel0").split()[2].removesuffix("/32")
-    for number, (name, address) in enumerate(ADDRESSES.items(), start=1):
-        add = f"ip link add overlay{number} up mtu 1350 type vxlan id {number} dstport 8472"
-        hosts.run("w2", f"{add} local {own} remote {address}", f"ip address add 10.244.{number}.1/24 dev overlay{number}")
-        nodes[name].run(f"""{add} local {address} remote {own}; ip address add 10.244.{number}.2/24 dev overlay{number}
-            systemd-run socat -t 600 TCP-LISTEN:{PORT + 1},fork EXEC:sha256sum
-            until ss -Hltn sport = :{PORT + 1} | grep .; do sleep 1; done""")
-        data = random.randbytes(4 << 20)
-        with hosts.connect("w2", f"10.244.{number}.2", PORT + 1, timeout=300) as connection:
-            connection.sendall(data)
-            connection.shutdown(socket.SHUT_WR)
-            assert connection.recv(64).decode() == hashlib.sha256(data).hexdigest()
-    if "tx-udp_tnl-segmentation: on" in hosts.run("w2", "ethtool -k gotunnel0"):
-        # Had the guests dropped those packets, TCP would have repeated their data in single segments.
-        sent = json.loads(hosts.run("w2", "ip -json -stats link show gotunnel0"))[0]["stats64"]["tx"]
-        assert sent["bytes"] < 1.5 * len(ADDRESSES) * len(data)
-        assert sent["bytes"] / sent["packets"] > 1_500
+def reported_path(guest):
+    """The status and the metric must agree."""
+    path = json.loads(guest.run("gotunnelctl status --json"))["process"]["offload"]
+    metrics = guest.run("curl --silent --fail --unix-socket /run/gotunnel/*.sock http://localhost/metrics")
+    assert re.findall(r'(?m)^gotunnel_node_network_offload\{path="(\w+)"\} 1', metrics) == [path]
+    return path
 
 
+def require_unsplit_segments(w2):
+    if "tx-udp_tnl-segmentation: on" not in w2.run("ethtool -k gotunnel0"):
+        pytest.skip("the transfer is verified, but its path is not: the sender needs Linux 6.17 on this machine")
+
+
+@pytest.mark.parametrize(("port", "checksum"), [(8472, "udpcsum"), (4789, "noudpcsum")])
+@pytest.mark.parametrize("name", ADDRESSES)
+def test_an_overlay_takes_the_kernels_fastest_path_through_the_firewalls(nodes, w2, report, name, port, checksum):
+    guest = nodes[name]
+    guest.run("nft list table inet gotunnel_nodes; iptables-restore /etc/firewall")
+    counts = overlay.transfer(w2, guest, ADDRESSES[name], port, checksum)
+    report(f"Linux {guest.run('uname -r').strip()}: {counts}")
+    rules = guest.run("iptables-save --counters -t filter")
+    assert re.findall(r"(?m)^\[(\d+):.* -j DROP$", rules) == ["0"] * 3, rules
+    assert int(re.search(rf"(?m)^\[\d+:(\d+)\].* --dports? {port}", rules)[1]) > overlay.SIZE, rules
+    path = reported_path(guest)
+    assert path in PATHS[guest.kernel]
+    require_unsplit_segments(w2)
+    assert counts.path == path, counts
+    assert bool(counts.padded) == (path == "tunnel_gso_padded")
+
+
+@pytest.mark.pair("backport")
+def test_packets_for_a_node_port_are_not_padded(nodes, w2, report):
+    """kube-proxy might send them on to another machine."""
+    counts = overlay.transfer(w2, nodes["c1"], ADDRESSES["c1"], port=30002)
+    report(str(counts))
+    assert counts.padded == 0
+    require_unsplit_segments(w2)
+
+
+@pytest.mark.pair("backport")
+def test_no_padding_leaves_a_controller_that_forwards(nodes, w2, children, report):
+    c1, n1 = nodes["c1"], overlay.Neighbour("n1", "203.0.113.31", children)
+    n1.run(f"ip address add {ORDINARY}/32 dev eth0; ip route add 198.19.0.0/16 via {c1.address}")
+    # Virtual devices would pass pending checksums on, and nobody would verify them.
+    c1.run(f"sysctl -w net.ipv4.ip_forward=1; ip route add {ORDINARY} dev eth0; ethtool -K eth0 tx off")
+    overlay.prepare(n1)
+    for checksum in "udpcsum", "noudpcsum":
+        counts = overlay.transfer(w2, n1, ORDINARY, checksum=checksum, device="eth0")
+        report(f"{checksum}: {counts}")
+        assert counts.padded == 0
+    require_unsplit_segments(w2)
+
+
+@pytest.mark.pair("stable")
 def test_wg_quick_takes_the_default_route(nodes):
     """The VPN has no other end, so whatever it captures is lost. The link stays within the LAN."""
     w1 = nodes["w1"]
@@ -128,6 +182,7 @@ def test_wg_quick_takes_the_default_route(nodes):
         w1.run("wg-quick down wg0")
 
 
+@pytest.mark.pair("stable")
 def test_a_purge_without_leave_gives_the_worker_its_network_back(nodes):
     nodes["w1"].run("dpkg --purge gotunnel-client gotunnel-common")
     state = nodes["w1"].run("ip -brief link; ip rule; nft list tables; ls /etc/modules-load.d /etc/systemd/system")

@@ -1,0 +1,117 @@
+"""Verified transfers inside VXLAN from the worker w2, and what the receiver's kernel has counted meanwhile.
+
+A receiver is a `Guest` or a `Neighbour`.
+"""
+
+import hashlib
+import itertools
+import json
+import random
+import socket
+from dataclasses import dataclass
+
+from node_network.network import configure
+from support import hosts
+from support.processes import run
+
+from .machine import ROUTER
+
+SIZE = 1 << 20
+MTU = 1_500
+"""No packet that is written singly is longer."""
+_UPLOAD_PORT, _DOWNLOAD_PORT = 5001, 5002
+_ERRORS = "IpInHdrErrors IpExtInCsumErrors UdpInCsumErrors TcpInCsumErrors"
+_numbers = itertools.count(1)
+
+
+class Neighbour:
+    """A namespace of this machine on the guests' LAN."""
+
+    def __init__(self, name, address, children):
+        self.name = name
+        self._children = children
+        run("ip", "netns", "add", name)
+        run(*f"ip link add {name} up master lan type veth peer name eth0 netns {name}".split())
+        hosts.run(name, "ip link set lo up")
+        configure(name, "eth0", address, ROUTER)
+        self.launcher = ["nsenter", f"--net=/run/netns/{name}"]
+
+    def run(self, script):
+        return run(*self.launcher, "bash", "-ec", script)
+
+    def start(self, name, *command):
+        self._children.start(f"{self.name}-{name}", [*self.launcher, *command])
+
+
+@dataclass
+class Counts:
+    outer: float
+    """Bytes per packet on the device by which the overlay's packets arrive."""
+    inner: float
+    """The same on the VXLAN device."""
+    padded: int
+    """UDP packets that have arrived with IP options."""
+
+    @property
+    def path(self):
+        """As the daemon calls it. The kernel splits a run of datagrams before VXLAN gets it."""
+        if self.inner > MTU:
+            return "tunnel_gso_padded" if self.padded else "tunnel_gso"
+        return "udp_gso" if self.outer > MTU else "none"
+
+    def __str__(self):
+        return f"{self.outer:.0f} bytes per packet outside VXLAN and {self.inner:.0f} inside, {self.padded} with IP options"
+
+
+def prepare(receiver):
+    """The download is the last upload."""
+    data = f"/run/{receiver.name}.data"
+    receiver.start("upload", "socat", "-t600", f"TCP-LISTEN:{_UPLOAD_PORT},fork", f"SYSTEM:tee {data} | sha256sum")
+    receiver.start("download", "socat", "-U", f"TCP-LISTEN:{_DOWNLOAD_PORT},fork", f"OPEN:{data},rdonly")
+    receiver.run(f"""
+        nft 'table ip options {{
+            counter padded {{ }}
+            chain arrive {{ type filter hook prerouting priority -500; ip protocol udp ip hdrlength > 5 counter name padded; }}
+        }}'
+        for port in {_UPLOAD_PORT} {_DOWNLOAD_PORT}; do until ss -Hltn sport = :$port | grep .; do sleep 1; done; done""")
+
+
+def _statistics(host, device, direction):
+    counters = json.loads(host.run(f"ip -json -stats link show {device}"))[0]["stats64"][direction]
+    return counters["bytes"], counters["packets"]
+
+
+def _length_since(before, host, device):
+    size, packets = _statistics(host, device, "rx")
+    return (size - before[0]) / (packets - before[1])
+
+
+def transfer(w2, receiver, address, port=8472, checksum="udpcsum", device="gotunnel0"):
+    """Up and down through a new overlay, whose packets go to `address`. Returns the `Counts` of the upload."""
+    number = next(_numbers)
+    overlay, target = f"overlay{number}", f"10.244.{number}.2"
+    own = w2.run("ip -4 -brief address show gotunnel0").split()[2].removesuffix("/32")
+    add = f"ip link add {overlay} up mtu 1350 type vxlan id {number} dstport {port} {checksum}"
+    w2.run(f"{add} local {own} remote {address}; ip address add 10.244.{number}.1/24 dev {overlay}")
+    receiver.run(f"""{add} local {address} remote {own}; ip address add {target}/24 dev {overlay}
+        nft reset counter ip options padded""")
+    data = random.randbytes(SIZE)
+    digest = hashlib.sha256(data).hexdigest()
+
+    sent, arrived = _statistics(w2, overlay, "tx"), _statistics(receiver, device, "rx")
+    with hosts.connect(w2.name, target, _UPLOAD_PORT, timeout=300) as connection:
+        connection.sendall(data)
+        connection.shutdown(socket.SHUT_WR)
+        assert connection.recv(64).decode() == digest
+    padded = json.loads(receiver.run("nft --json list counter ip options padded"))["nftables"][1]["counter"]["packets"]
+    counts = Counts(_length_since(arrived, receiver, device), _length_since((0, 0), receiver, overlay), padded)
+    # Had the large packets been dropped, TCP would have repeated their data in single segments.
+    assert _statistics(w2, overlay, "tx")[0] - sent[0] < 1.5 * SIZE
+
+    with hosts.connect(w2.name, target, _DOWNLOAD_PORT, timeout=300) as connection, connection.makefile("rb") as reader:
+        assert hashlib.sha256(reader.read()).hexdigest() == digest
+    # Retransmissions would hide these too.
+    for host in w2, receiver:
+        errors = json.loads(host.run(f"nstat --json -asz {_ERRORS}"))["kernel"]
+        assert errors == dict.fromkeys(_ERRORS.split(), 0), host.name
+    return counts
