@@ -10,9 +10,10 @@ from pathlib import Path
 from labkit.manual import code_block
 from tunnelkit import kubeapi
 from tunnelkit.admin import output_of
+from tunnelkit.processes import Children
 
 from node_network.network import TRANSFER_PORT, configure
-from support import distribution, processes
+from support import ROOT, distribution, processes
 from support.hosts import ask, run, serve
 from support.machines import Machine
 from support.namespaces import network_namespace, private_namespaces
@@ -26,15 +27,17 @@ INTERNET = "internet"
 @contextmanager
 def new_world(programs):
     directory = Path("/run/world")
-    with private_namespaces(), supervised(directory) as children:
+    # The lines outlast the daemons, which would otherwise wait in vain for answers to their farewells.
+    with private_namespaces(), Children(directory) as lines, supervised(directory) as children:
         directory.mkdir(mode=0o700)
-        yield World(programs, directory, children)
+        yield World(programs, directory, children, lines)
 
 
 class World:
-    def __init__(self, programs, directory, children):
+    def __init__(self, programs, directory, children, lines):
         self.programs, self.directory, self.children = programs, directory, children
         self.addresses, self.machines, self.apis = {}, {}, []
+        self.lines, self.line_count = lines, 0
         self._add_namespace(INTERNET)
         self.set_names({})
         processes.run("mount", "--bind", directory / "hosts", "/etc/hosts")
@@ -65,19 +68,36 @@ class World:
         configure(name, "eth0", address, f"{subnet}.1")
         serve(name, TRANSFER_PORT)
 
-    def site(self, router, outside, **hosts):
-        self.host(router, outside)
+    def long_line(self, router, network, round_trip_ms=40, mbit=10, loss_percent=0):
+        """A router for the hosts in `network`. bench/link.c is its line to the internet, because not every kernel has netem."""
+        program = self.directory / "link"
+        if not program.exists():
+            processes.run("cc", "-O2", "-o", program, ROOT / "bench/link.c")
+        self.line_count += 1
+        subnet = f"100.64.{self.line_count}"
+        self._add_namespace(router)
+        ends = f"/run/netns/{router}:{subnet}.2", f"/run/netns/{INTERNET}:{subnet}.1"
+        queue_bytes = 2 * mbit * 125 * round_trip_ms
+        self.lines.start(router, [program, *ends, mbit, round_trip_ms / 2, queue_bytes, loss_percent, 1])
+        wait_for("the line is up", lambda: "ready" in self.lines.log_tail(router))
+        run(router, "ip route add default dev cable")
+        # The next line's device would have the same name.
+        run(INTERNET, "ip link set cable down", f"ip link set cable name {router} up", f"ip route add {network} dev {router}")
+
+    def site(self, router, outside, uplink=INTERNET, **hosts):
+        self.host(router, outside, uplink)
         run(router, """nft table ip nat { chain out { type nat hook postrouting priority 100 ; oif eth0 masquerade ; } ;
             chain in { type nat hook prerouting priority -100 ; } ; }""")
         for name, address in hosts.items():
             self.host(name, address, router)
 
     @contextmanager
-    def cut(self, host, other="0.0.0.0/0"):
-        """Drops silently what the host exchanges with `other` by its cable."""
+    def cut(self, host, other="0.0.0.0/0", port=None):
+        """Drops silently what the host exchanges with `other` by its cable: all, or only at this TCP port of its own."""
+        inward, outward = (f"tcp dport {port}", f"tcp sport {port}") if port else ("", "")
         run(host, f"""nft table ip cut {{
-            chain in {{ type filter hook prerouting priority -400 ; iif eth0 ip saddr {other} drop ; }} ;
-            chain out {{ type filter hook postrouting priority 400 ; oif eth0 ip daddr {other} drop ; }} ; }}""")
+            chain in {{ type filter hook prerouting priority -400 ; iif eth0 ip saddr {other} {inward} drop ; }} ;
+            chain out {{ type filter hook postrouting priority 400 ; oif eth0 ip daddr {other} {outward} drop ; }} ; }}""")
         try:
             yield
         finally:
@@ -133,7 +153,7 @@ class World:
         place = ["--root", machine.root, "--yes"] if is_setup else ["--socket", machine.admin.path]
         if arguments[0] == "backup":
             place = ["--root", machine.root]
-        return attempt(*machine.launcher, self.programs / "gotunnelctl", *arguments, *place, timeout=120)
+        return attempt(*machine.launcher, machine.programs / "gotunnelctl", *arguments, *place, timeout=120)
 
     def must(self, name, *arguments):
         """For a command without --json."""
