@@ -65,6 +65,9 @@ def check_peers_are_healthy(cluster):
     wait_for_agreement(cluster)
     for member in cluster.members:
         assert member.admin.counter("gotunnel_protocol_violations_total") == 0, member.name
-        log = cluster.children.log_path(member.process).read_text().splitlines()
-        errors = [row for row in log if any(sign in row for sign in ("broke the protocol", " ERROR ", " CRITICAL "))]
-        assert errors == [], member.name
+        assert complaints(cluster.children, member.process) == [], member.name
+
+
+def complaints(children, name):
+    log = children.log_path(name).read_text().splitlines()
+    return [row for row in log if any(sign in row for sign in ("broke the protocol", " ERROR ", " CRITICAL "))]

@@ -1,0 +1,70 @@
+"""Busy, long lines between this version and a release, which has no lanes."""
+
+from contextlib import ExitStack
+
+import pytest
+
+from node_network.transfer import Transfer
+from paths.lanes import LINK_PORT, bulk, lane_packets, lanes, wait_for_lane
+from paths.world import PORT, new_world
+from support.hosts import count_packets
+from support.processes import wait_for
+
+from .steps import complaints
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("cc", "nft")]
+ROUNDS = 25
+"""Of each transfer: 1.5 MB each way, over ten times what opens a lane."""
+
+
+def transfer(world, *paths):
+    with ExitStack() as stack:
+        transfers = [stack.enter_context(bulk(source, world.node(target))) for source, target in paths]
+        while min(min(each.rounds) for each in transfers) < ROUNDS:
+            for each in transfers:
+                each.progress()
+
+
+@pytest.mark.parametrize(("dialler", "others"), [("new", "old"), ("old", "new")], ids=["new-dials-old", "old-dials-new"])
+def test_transfers_directly_and_relayed(versions, dialler, others):
+    """w1 is behind NAT, so it dials both c1 and w2. Each worker has a long line."""
+    if versions.is_before_0_4:
+        pytest.skip("this release has no direct links")
+    kinds = {"c1": others, "w1": dialler, "w2": others}
+    with new_world(versions.new) as world:
+        world.host("c1", "203.0.113.11")
+        world.long_line("line1", "198.51.100.0/24")
+        world.site("router", "198.51.100.11", uplink="line1", w1="192.168.1.11")
+        world.long_line("line2", "192.0.2.0/24")
+        world.host("w2", "192.0.2.7", "line2")
+        for name, kind in kinds.items():
+            world.machine(name, "server" if name == "c1" else "client").programs = versions.folder(kind)
+        world.init("c1")
+        for name in "w1", "w2":
+            world.join(name)
+            world.wait_until_connected(name, "c1")
+        world.wait_until_connected("w1", "w2")
+        with bulk("w1", world.node("w2")):
+            world.wait_until_direct("w1", "w2")
+
+        dials = count_packets("w1", "postrouting", f"oif eth0 tcp dport {{ {LINK_PORT}, {PORT} }} tcp flags syn")
+        transfer(world, ("w1", "c1"), ("w1", "w2"))
+        assert world.is_direct("w1", "w2")
+        assert dials() == 0
+
+        world.set_settings("kubernetes: {direct_links: false}")
+        wait_for("the direct link is gone", lambda: not world.listens("w1") and not world.listens("w2")
+                 and not world.is_direct("w1", "w2"))
+        dials = count_packets("w1", "postrouting", f"oif eth0 tcp dport {LINK_PORT} tcp flags syn")
+        transfer(world, ("w1", "w2"))
+        if others == "new":
+            # The same line and load do open a lane between new ends, and what it carries reaches the old worker.
+            with bulk("w1", world.node("w2")), Transfer("w1", world.node("w2"), count=1, size=100) as small:
+                wait_for_lane(world, "w2", "c1")
+                small.progress()
+        else:
+            assert (lanes(world, "w1"), lane_packets(world, "w1")) == (0, 0)
+        assert dials() == 0
+        for name in kinds:
+            assert world[name].admin.counter("gotunnel_protocol_violations_total") == 0, name
+            assert complaints(world.children, name) == [], name
