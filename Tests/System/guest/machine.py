@@ -44,7 +44,8 @@ class Guest:
             run("ip", "link", "set", device, "up")
         run("ip", "link", "set", name, "master", "lan")
         run("ip", "address", "add", "fe80::1/64", "dev", f"{name}-control", "nodad")
-        options = "console=ttyS0 quiet mitigations=off cryptomgr.notests net.ifnames=0 systemd.ssh_auto=no"
+        # norandmaps: qemu caches translated code by its address, and would translate every library again for each process.
+        options = "console=ttyS0 quiet mitigations=off norandmaps cryptomgr.notests net.ifnames=0 systemd.ssh_auto=no"
         tap = "tap,script=no,downscript=no"
         children.start(name, [
             "qemu-system-x86_64", "-accel", "tcg", "-m", "2048", "-nodefaults", "-display", "none", "-serial", "stdio",
