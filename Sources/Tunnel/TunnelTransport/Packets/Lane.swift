@@ -18,6 +18,9 @@ final class Lane {
     private static let settleInterval: Duration = .seconds(1)
     private static let expiryInterval: Duration = Resequencer.timeout / 8
 
+    /// In bytes. More than an ACK in any overlay.
+    private static let bulkPacket: Int = 1_024
+
     private weak var main: SessionDriver?
     private let environment: TransportEnvironment
     private let metrics: PacketMetrics = .shared
@@ -27,6 +30,7 @@ final class Lane {
     private var resequencer = Resequencer()
     private var chargedBytes: Int = 0
     private var moves: UInt64 = 0
+    private var hasBulk: Bool = false
     private let timer = TimerQueue.Timer()
 
     init(of main: SessionDriver) {
@@ -94,9 +98,16 @@ final class Lane {
             }
             if choice?.isMove == true { self.move(packet.flow, from: other, to: chosen, now: now) }
             if chosen === lane { self.count(packet, for: main, now: now) }
+            if chosen === main, packet.payload.readableBytes >= Self.bulkPacket { self.hasBulk = true }
         }
         run.driver.sendOnLink(packets[run.start...], isLast: isLast)
     }
+
+    /// Whether the main link has been given a transfer's packets since the last call.
+    ///
+    /// A pod's connection holds its own data back, so it can fill a router's queue although the link never has a backlog. The
+    /// lane shares that queue, so the link has to be paced all the same.
+    func takeWhetherBulkWasSent() -> Bool { exchange(&self.hasBulk, with: false) }
 
     private func move(_ flow: UInt32, from old: SessionDriver, to new: SessionDriver, now: Instant) {
         self.moves += 1

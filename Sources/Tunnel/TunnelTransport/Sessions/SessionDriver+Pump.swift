@@ -71,7 +71,9 @@ extension SessionDriver {
         guard written > 0 else { return false }
         self.environment.metrics.bytesOut.increment(by: Int64(written))
         self.linkBytes &+= written
-        link.flush(bytes: written, load: self.session.pathLoad(), now: now)
+        var load: PathLoad = self.session.pathLoad()
+        if self.carrier == .main, self.lane?.takeWhetherBulkWasSent() == true, load == .open { load = .full }
+        link.flush(bytes: written, load: load, now: now)
         return written >= batch
     }
 
