@@ -36,6 +36,7 @@ actor FleetMonitor {
     private var enrolled = (records: Records(), names: Set<String>())
     /// Of the last update that visited every worker.
     private var sweptAt: ContinuousClock.Instant?
+    private var updatesBegun: Int = 0
     private var savedAt = ContinuousClock.now
 
     /// How often a history is saved in which only the times and the traffic have changed.
@@ -126,6 +127,8 @@ actor FleetMonitor {
 
     /// - Parameter isSweep: visit every worker, and not only those with events.
     private func update(isSweep: Bool) async {
+        self.updatesBegun += 1
+        let number: Int = self.updatesBegun
         var names: Set<String> = self.merge(self.inbox.takeReports()).union(self.noteEnrolments())
         let readings: [SessionReading] = await self.loops.map { [names] in $0.sessions.read(isSweep ? nil : names) }
         for reading in readings { names.formUnion(reading.names) }
@@ -139,6 +142,8 @@ actor FleetMonitor {
             readings.flatMap(\.samples), elsewhere: elsewhere, enrolled: self.enrolled.names, only: isSweep ? nil : names,
             now: WallClock.milliseconds)
         if isSweep { self.sweptAt = .now }
+        // A later update may have finished first. No event would then correct what these older samples have overwritten.
+        if number != self.updatesBegun { self.sweptAt = nil }
         if isSweep || self.ledger.revision != revision { self.missing.replace(with: self.ledger.missing) }
         let (ledger, settings) = (self.ledger, self.settings.current)
         self.verdict = self.ephemeral.observe(
