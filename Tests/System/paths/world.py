@@ -34,10 +34,10 @@ def new_world(programs):
 
 
 class World:
-    def __init__(self, programs, directory, children, lines):
+    def __init__(self, programs, directory, children, lines=None):
         self.programs, self.directory, self.children = programs, directory, children
         self.addresses, self.machines, self.apis = {}, {}, []
-        self.lines, self.line_count = lines, 0
+        self.lines, self.line_count = lines or children, 0
         self._add_namespace(INTERNET)
         self.set_names({})
         processes.run("mount", "--bind", directory / "hosts", "/etc/hosts")
