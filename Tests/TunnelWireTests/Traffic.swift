@@ -60,7 +60,7 @@ struct Traffic {
         case 1: LinkFrames.ping(random.next()).bytes
         case 2: LinkFrames.pong(random.next()).bytes
         case 3: Close(.silent, random.text()).frame().bytes
-        default: rawFrame(UInt8.random(in: 0xF1...0xFF, using: &random), random.bytes(Int.random(in: 0...40, using: &random)))
+        default: rawFrame(UInt8.random(in: 0xF2...0xFF, using: &random), random.bytes(Int.random(in: 0...40, using: &random)))
         }
     }
 
