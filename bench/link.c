@@ -134,7 +134,9 @@ static uint64_t hand_over(struct way *way, uint64_t now) {
     }
     for (; way->head != way->queued && way->ring[way->head % MAX_WAITING].arrives <= now; way->head++) {
         struct packet *packet = &way->ring[way->head % MAX_WAITING];
-        if (write(way->to, packet->bytes, packet->size) < 0 && errno != EAGAIN) fail("cannot hand a packet over: %m");
+        // EIO: the device is down, as it is while it is being renamed. A real cable loses the packet too.
+        bool has_failed = write(way->to, packet->bytes, packet->size) < 0 && errno != EAGAIN && errno != EIO;
+        if (has_failed) fail("cannot hand a packet over: %m");
     }
     return way->head == way->tail ? UINT64_MAX : way->ring[way->head % MAX_WAITING].arrives;
 }
