@@ -52,10 +52,10 @@ def test_only_a_long_and_busy_line_has_one(world):
     world.host("w2", "10.0.0.12")
     world.join("w2")
     world.wait_until_connected("w2", "c1")
-    # As pods have it: the flows differ only behind the overlay's header.
+    # As pods have it: outside, the flows differ only in the source port, which is a hash of the inner packet.
     for end, (host, other) in enumerate([("w1", "c1"), ("c1", "w1")], start=1):
         ends = f"local {world.node(host)} remote {world.node(other)}"
-        run(host, f"ip link add overlay up mtu 1350 type vxlan id 1 dstport 8472 srcport 50000 50001 {ends}",
+        run(host, f"ip link add overlay up mtu 1350 type vxlan id 1 dstport 8472 {ends}",
             f"ip address add 10.244.0.{end}/24 dev overlay")
     links = {name: world[name].admin.counter("gotunnel_links") for name in ("c1", "w1")}
     assert all(links.values())
