@@ -34,11 +34,14 @@ def _seconds_until_linked(site: Site, members: list[Member], links: int) -> floa
     return time.monotonic() - began
 
 
-def _run(clients: int, outer: Site, seconds: float) -> dict[str, float]:
+def _run(key: str, clients: int, provider: str, outer: Site, seconds: float) -> dict[str, float]:
     """The idle figures are taken after the kill, when each of the two survivors has a session with every client."""
     with outer.part() as site:
         ports, (low, high) = free_ports(3), free_range(2)
-        cluster = Cluster(ClusterPlan(site.directory, site.programs, ports, f"{low}-{high}"), site.children)
+        plan = ClusterPlan(site.directory, site.programs, ports, f"{low}-{high}")
+        if provider:
+            plan.server_options.update({member.name: [f"tls: {{provider: {provider}}}"] for member in plan.members()})
+        cluster = Cluster(plan, site.children)
         cluster.write_configuration()  # type: ignore[no-untyped-call]
         cluster.start_servers()  # type: ignore[no-untyped-call]
         cluster.wait_for_leader(cluster.members)
@@ -58,18 +61,20 @@ def _run(clients: int, outer: Site, seconds: float) -> dict[str, float]:
         for member in survivors:
             cluster.kill(member)
     figures = {"join": join, "relink": relink, "cpu": cpu / seconds * 100, "memory": memory / (2 * clients) / 1024}
-    return {f"fleet{clients}_{key}": value for key, value in figures.items()}
+    return {f"{key}_{name}": value for name, value in figures.items()}
 
 
-def _measure(clients: int) -> Measure:
-    key, files = f"fleet{clients}", max(clients, 2 * min(clients, CLIENTS_PER_PROCESS)) + SPARE_FILES
-    return Measure(f"fleet-{clients}", f"{clients} idle clients with two links join three servers, of which one is killed", (
-        Figure(f"{key}_join", f"{clients} clients join", "s", digits=1),
+def _measure(clients: int, provider: str = "") -> Measure:
+    """`provider` is the servers' TLS provider, if it is not the default."""
+    key, files = f"fleet{provider}{clients}", max(clients, 2 * min(clients, CLIENTS_PER_PROCESS)) + SPARE_FILES
+    name, note = (f"fleet-{provider}", f", with {provider}") if provider else (f"fleet-{clients}", "")
+    return Measure(name, f"{clients} idle clients with two links join three servers, of which one is killed{note}", (
+        Figure(f"{key}_join", f"{clients} clients join{note}", "s", digits=1),
         Figure(f"{key}_relink", "  relink after a kill", "s", digits=1),
         Figure(f"{key}_cpu", "  idle CPU of a server", "% core", digits=1),
         Figure(f"{key}_memory", "  memory of a server", "KiB/session", digits=1),
-    ), partial(_run, clients), lambda: "" if file_limit() >= files else f"needs 'ulimit -n {files}'")
+    ), partial(_run, key, clients, provider), lambda: "" if file_limit() >= files else f"needs 'ulimit -n {files}'")
 
 
-STAGE = Stage("fleet", (OURS,), None, (_measure(1000), _measure(5000), _measure(10_000)), lambda site: {OURS: site},
-              short=Pace(1, 10.0), long=Pace(3, 60.0))
+STAGE = Stage("fleet", (OURS,), None, (_measure(1000), _measure(1000, "openssl"), _measure(5000), _measure(10_000)),
+              lambda site: {OURS: site}, short=Pace(1, 10.0), long=Pace(3, 60.0))
