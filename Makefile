@@ -19,10 +19,13 @@ export PATH := $(CURDIR)/.build-toolchain/bin:$(PATH):/usr/sbin:/sbin
 # sudo asks once for all steps of a target (scripts/as-root).
 export GOTUNNEL_MAKE_PID := $(shell echo $$PPID)
 
-# Sets up for the build and for these groups at once, so that no obstacle is reported after the build.
-release_build = scripts/setup build $(cross) $(1) && scripts/build $(cross:%=--%)
+# Sets up for the build and for these groups at once, so that no obstacle is reported after the build. Then builds the
+# products in the second argument, or all.
+release_build = scripts/setup build $(cross) $(1) && scripts/build $(cross:%=--%) $(2)
+# The installed daemons are symbolic links to gotunnelctl.
+packaged := gotunnelctl gotunnel-chaos
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall deb tarball image release deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -30,7 +33,7 @@ help:  ## lists the targets (this text)
 setup:  ## installs missing dependencies, or says what to install
 	@scripts/setup
 
-build:  ## builds the release programs into ./bin (ARCH=arm64: into ./bin/arm64; also for deb, tarball and image)
+build:  ## builds the release programs into ./bin (ARCH=arm64: into ./bin/arm64; also for packages, deb, tarball and image)
 	@$(call release_build)
 
 demo:  ## three servers and a client: a link breaks, the leader is killed; under a minute
@@ -132,20 +135,25 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-deb:  ## makes the Debian packages in ./dist (VERSION=0.5.1)
-	@$(call release_build,deb)
+packages:  ## makes the Debian packages for controllers and workers in ./dist (VERSION=0.5.1)
+	@$(call release_build,deb,gotunnelctl)
+	@$(programs) VERSION="$(VERSION)" scripts/make-deb server client
+
+deb:  ## makes those, the chaos harness's package, and the package that upgrades 0.1.0
+	@$(call release_build,deb,$(packaged))
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb
 
-tarball: build  ## makes a tarball with an installer in ./dist, for other distributions
+tarball:  ## makes a tarball with an installer in ./dist, for other distributions
+	@$(call release_build,,$(packaged))
 	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
 image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.5.0)
-	@$(call release_build,image)
+	@$(call release_build,image,gotunnelctl)
 	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
 
 release:  ## makes the packages, tarballs and images for x86-64 and arm64, and SHA256SUMS, in ./dist/release
 	@scripts/setup deb image cross
-	@scripts/build
+	@scripts/build $(packaged)
 	@scripts/build --cross
 	@VERSION="$(VERSION)" IMAGE="$(IMAGE)" scripts/make-release bin bin/arm64
 

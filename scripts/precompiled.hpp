@@ -1,4 +1,4 @@
-// The standard headers that nearly every file of the two BoringSSLs includes. scripts/build precompiles them for the debug build.
+// The standard headers that nearly every file of the two BoringSSLs includes. scripts/build precompiles them.
 #include <algorithm>
 #include <array>
 #include <atomic>
