@@ -55,7 +55,7 @@ import Testing
               limits: {memory_budget: 64MiB}}
             """)
         // No file can have it together with servers.
-        new.isPassive = true
+        new.isDialled = true
         expectTableCovers(try client(Self.plainClient), new)
     }
 

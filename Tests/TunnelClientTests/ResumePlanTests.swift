@@ -189,9 +189,9 @@ extension ResumePlan.Step {
     fileprivate var isRetry: Bool { if case .resume = self { true } else { false } }
 }
 
-@Suite struct DirectPathPlanTests {
+@Suite struct LinkReplacementPlanTests {
     private var rng = SeededGenerator(seed: 7)
-    private var plan = DirectPathPlan()
+    private var plan = LinkReplacementPlan()
 
     private mutating func delay(isAtMost seconds: Int) -> Bool {
         (Duration.seconds(seconds) / 2...Duration.seconds(seconds)).contains(self.plan.delay(using: &self.rng))

@@ -11,7 +11,9 @@ extension AdminClient {
     package func connect(_ request: ConnectionRequest) throws -> CInt { try self.descriptor(from: "connect", request) }
 
     /// A connection that a server has made to this worker, for the caller to close.
-    package func takeSpare(_ request: SpareRequest) throws -> CInt { try self.descriptor(from: "spare", request) }
+    package func takeDialledConnection(_ request: DialledConnectionRequest) throws -> CInt {
+        try self.descriptor(from: "spare", request)
+    }
 
     private func descriptor(from resource: String, _ request: some Encodable) throws -> CInt {
         guard let descriptor = try self.call("POST /v1/\(resource)", body: AdminJSON.encode(request)).descriptor else {

@@ -11,7 +11,7 @@ package struct ConnectionRequest: Codable, Sendable {
 }
 
 /// Body of `POST /v1/spare`.
-package struct SpareRequest: Codable, Sendable {
+package struct DialledConnectionRequest: Codable, Sendable {
     /// The key of an invitation or a token, which a server may use besides the client's own.
     package var key: [UInt8]
 

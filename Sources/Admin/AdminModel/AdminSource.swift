@@ -19,7 +19,7 @@ package protocol AdminSource: Sendable {
     /// forbids it, 404 for an unknown name, and 502 with any other reason.
     func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt
     /// A connection that a server has made to this client, for the caller to use and close. Throws 502 if none comes.
-    func takeSpare(_ request: SpareRequest) async throws -> CInt
+    func takeDialledConnection(_ request: DialledConnectionRequest) async throws -> CInt
     /// Sends one probe on each path: to this worker, or from a client, with nil, to its servers.
     func ping(worker: String?) async throws -> [PingProbe]
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
@@ -71,7 +71,7 @@ extension AdminSource {
         throw AdminError.notSupported("only servers reach exposures; run this on a controller")
     }
 
-    package func takeSpare(_ request: SpareRequest) async throws -> CInt {
+    package func takeDialledConnection(_ request: DialledConnectionRequest) async throws -> CInt {
         throw AdminError.notSupported("only workers are dialled")
     }
 

@@ -111,10 +111,11 @@ struct AdminRoutes {
             return ActionResult("connected to \(wanted.exposure) of \(wanted.worker)")
         }
         post("/v1/spare", router) { request, _ in
-            guard let wanted = try await body(SpareRequest.self, of: request), let socket = CallerSocket.current else {
+            guard let wanted = try await body(DialledConnectionRequest.self, of: request), let socket = CallerSocket.current
+            else {
                 throw AdminError(400, "missing body: expected {\"key\": [BYTES]}")
             }
-            let descriptor: CInt = try await source.takeSpare(wanted)
+            let descriptor: CInt = try await source.takeDialledConnection(wanted)
             defer { close(descriptor) }
             try await socket.pass(descriptor)
             return ActionResult("a server has dialled")

@@ -14,13 +14,13 @@ package struct EnrolmentClient: Sendable {
     /// See ``RequestLink/frontTimeout``.
     package var frontTimeout = Duration.zero
     /// For a worker that the servers dial: gives the connections that they authenticate with this key. No address is dialled.
-    package var inbound: (@Sendable (AuthenticationKey) -> any LinkConnector)?
+    package var dialledConnector: (@Sendable (AuthenticationKey) -> any LinkConnector)?
     private let tls: TLSContext
     private let proxy: ProxyPolicy
     private let history = DialHistory()
 
     /// Placeholders, one for each of the usual three servers.
-    private static let inboundAttempts = [HostPort](repeating: HostPort(unchecked: .name("inbound"), port: 1), count: 3)
+    private static let dialledAttempts = [HostPort](repeating: HostPort(unchecked: .name("inbound"), port: 1), count: 3)
     /// Longer than a server waits for its leader.
     private static let responseTimeout = Duration.seconds(25)
 
@@ -36,7 +36,7 @@ package struct EnrolmentClient: Sendable {
         var link = RequestLink(name: name, credential: .token(key), tls: self.tls)
         (link.proxy, link.history) = (self.proxy, self.history)
         (link.uplink, link.frontTimeout) = (self.uplink, self.frontTimeout)
-        link.connector = self.inbound?(key)
+        link.connector = self.dialledConnector?(key)
         return link
     }
 
@@ -121,7 +121,7 @@ package struct EnrolmentClient: Sendable {
         var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
         var seen = Set<PeerAddress>()
         let dialled: [HostPort] = addresses.filter { seen.insert($0).inserted }.compactMap { HostPort.server($0.text) }
-        for address in link.connector == nil ? dialled : Self.inboundAttempts {
+        for address in link.connector == nil ? dialled : Self.dialledAttempts {
             var link = link
             link.front = address.front
             do {

@@ -75,7 +75,7 @@ extension ClientSettings {
         let forwards: [ListenCheck.Listener] = self.forwards.flatMap { forward in
             forward.listen.map { (forward.portProtocol == .udp ? ListenCheck.udpForwards : "client.forwards", $0) }
         }
-        let passive: [ListenCheck.Listener] = self.isPassive ? [("client.listen", self.listen)] : []
-        return forwards + passive + (self.admin.address.map { [("client.admin.addr", $0)] } ?? [])
+        let dialled: [ListenCheck.Listener] = self.isDialled ? [("client.listen", self.listen)] : []
+        return forwards + dialled + (self.admin.address.map { [("client.admin.addr", $0)] } ?? [])
     }
 }

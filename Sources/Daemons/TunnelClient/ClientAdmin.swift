@@ -53,7 +53,7 @@ struct ClientAdmin: AdminSource {
             backup: backup, stateInMemory: self.client.keepsStateInMemory ? true : nil)
         status.instance = "\(self.client.instance)"
         status.problems = self.client.problems.withLock { $0.isEmpty ? nil : $0.map { "\($0.key): \($0.value)" }.sorted() }
-        if let problem = try await self.client.onLoop({ $0.links.settings.isPassive ? $0.port?.problem : nil }) {
+        if let problem = try await self.client.onLoop({ $0.links.settings.isDialled ? $0.port?.problem : nil }) {
             status.problems = (status.problems ?? []) + ["client.listen: \(problem)"]
         }
         status.config = URL(filePath: self.client.configuration).absoluteURL.path
@@ -61,12 +61,12 @@ struct ClientAdmin: AdminSource {
         return .client(status)
     }
 
-    func takeSpare(_ request: SpareRequest) async throws -> CInt {
+    func takeDialledConnection(_ request: DialledConnectionRequest) async throws -> CInt {
         guard request.key.count == AuthenticationKey.length else { throw AdminError(400, "the key must have 32 bytes") }
         let key = AuthenticationKey(tokenID: "", revealed: request.key)
         let descriptor: EventLoopFuture<CInt> = try await self.client.onLoop { worker in
             guard let port = worker.port, port.isListening else { throw AdminError(409, "this client does not listen") }
-            return port.lendSpare(accepting: key)
+            return port.lendDialledConnection(accepting: key)
         }
         do { return try await descriptor.get() } catch { throw AdminError(502, "\(error)") }
     }

@@ -20,7 +20,7 @@ package final class ClientWorker: ServerLinksDelegate {
     /// Nil without `node_network`.
     var pinger: PathPinger?
     private(set) var podListeners: PodListeners?
-    /// Nil unless the client is passive or has the node network.
+    /// Nil unless the worker is dialled or has the node network.
     private(set) var port: WorkerPort?
     /// Called when every server has refused this client and none ever accepted it.
     var onRefusal: ((String) -> Void)?
@@ -71,14 +71,14 @@ package final class ClientWorker: ServerLinksDelegate {
     /// - Parameter key: of the client's token.
     func makePort(key: AuthenticationKey?, inherited: InheritedSockets?) {
         let settings: ClientSettings = self.links.settings
-        guard settings.isPassive || settings.kubernetes?.nodeNetwork.isEnabled == true else { return }
+        guard settings.isDialled || settings.kubernetes?.nodeNetwork.isEnabled == true else { return }
         let port = WorkerPort(
             at: settings.listen, provider: settings.tlsProvider, environment: self.environment, inherited: inherited,
             logger: self.links.logger)
         self.port = port
-        guard settings.isPassive else { return }
-        port.spares.key = key
-        self.links.takeLinks(from: port.spares)
+        guard settings.isDialled else { return }
+        port.pool.key = key
+        self.links.takeLinks(from: port.pool)
     }
 
     func joinPodNetwork(_ pods: PodInterception, inherited: InheritedSockets?) {

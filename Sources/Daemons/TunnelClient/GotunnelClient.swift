@@ -143,7 +143,7 @@ package final class GotunnelClient: Service {
     /// Serves until a graceful shutdown begins, or until every server has refused this client.
     package func run() async throws {
         // First, because the sessions of a handoff wait for it.
-        try await self.onLoop { if $0.links.settings.isPassive { $0.port?.open() } }
+        try await self.onLoop { if $0.links.settings.isDialled { $0.port?.open() } }
         let enforcer = try await self.startInterception()
         let nodeNetwork = try await self.startNodeNetwork()
         defer { nodeNetwork?.cancel() }
@@ -259,7 +259,7 @@ package final class GotunnelClient: Service {
         let problems = try await worker.eventLoop.flatSubmit {
             worker.value.links.apply(settings, dialer: proof.dialer(settings, party: party, eventLoop: worker.eventLoop))
             worker.value.apply(settings)
-            if settings.isPassive { worker.value.port?.spares.key = proof.key }
+            if settings.isDialled { worker.value.port?.pool.key = proof.key }
             return worker.value.forwards.apply(settings.forwards)
         }.get()
         self.settings.withLock { $0 = settings }

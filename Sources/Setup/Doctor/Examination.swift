@@ -89,12 +89,12 @@ package struct Examination: Sendable {
         var policy = (try? settings.proxy.policy(in: self.environment)) ?? .direct
         if policy == .direct, case .url(let url, _) = settings.proxy { policy = .required(url) }
         let learned = GotunnelClient.learnedAddresses(stateDirectory: settings.stateDirectory)
-        let targets = settings.isPassive ? [] : ServerTargets.of(client: settings, status: daemon.client, learned: learned)
+        let targets = settings.isDialled ? [] : ServerTargets.of(client: settings, status: daemon.client, learned: learned)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: targets, policy: policy)
         async let worker = self.worker(settings.kubernetes, daemon)
         let paths: [RouteRow] = await self.paths(of: daemon)
-        let usesPort: Bool = settings.isPassive || paths.contains { $0.via == "listener" }
+        let usesPort: Bool = settings.isDialled || paths.contains { $0.via == "listener" }
         async let node = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort
         ).findings()
@@ -102,7 +102,7 @@ package struct Examination: Sendable {
         var findings = [DaemonDiagnosis.daemon(daemon)]
         let names: [HostPort: Set<String>] = GotunnelClient.learnedNames(stateDirectory: settings.stateDirectory)
         let probed: [Finding] = await ServerDiagnosis(servers: servers, names: names).findings
-        findings += settings.isPassive ? PathDiagnosis.inbound(daemon.client, port: settings.listen.port) : probed
+        findings += settings.isDialled ? PathDiagnosis.dialledWorker(daemon.client, port: settings.listen.port) : probed
         findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: nil)
         findings += HostDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())

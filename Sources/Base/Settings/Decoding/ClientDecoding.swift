@@ -55,11 +55,11 @@ struct ClientDecoder {
     // MARK: Servers and authentication
 
     private func decodeServers(into settings: inout ClientSettings) {
-        settings.isPassive = section.value("passive", .boolean) ?? false
+        settings.isDialled = section.value("passive", .boolean) ?? false
         settings.listen = section.value("listen", .listenAddress("\(settings.listen)")) ?? settings.listen
         let key: String? = ["server_addr", "server_addrs"].first(where: section.has)
-        if !settings.isPassive || key != nil { settings.servers = servers() }
-        if settings.isPassive, let key {
+        if !settings.isDialled || key != nil { settings.servers = servers() }
+        if settings.isDialled, let key {
             report.problem(
                 section.line(of: key), section.keyPath(key), "a passive client dials no server", "remove it, or passive")
         }
@@ -113,7 +113,7 @@ struct ClientDecoder {
                 "a token and a certificate are both given: a client authenticates by one of them",
                 "remove tls or the token")
         }
-        if settings.isPassive, hasCertificate {
+        if settings.isDialled, hasCertificate {
             report.problem(
                 section.line(of: "passive"), section.keyPath("passive"), "servers dial only enrolled workers, which have a token",
                 "remove passive, or join with an invitation from gotunnelctl invite --dial")

@@ -8,10 +8,10 @@ package struct ClientSettings: Sendable, Equatable {
     package var token: SecretSource?
     /// Use a token weaker than 256 bits.
     package var allowWeakToken = false
-    /// 1 to 64, in the file's order; none if it is passive.
+    /// 1 to 64, in the file's order; none if it is dialled.
     package var servers: [HostPort]
     /// The servers dial this client.
-    package var isPassive: Bool = false
+    package var isDialled: Bool = false
     /// For servers that dial, and for direct links. It is bound only while one of the two needs it.
     package var listen = HostPort(unchecked: .address(.any), port: Self.defaultPort)
     /// The TLS server name (SNI) of every link, in place of the name that is dialled.

@@ -78,7 +78,7 @@ package enum ClientCredentials {
                 connectTimeout: .nanoseconds(settings.dialTimeout.wholeNanoseconds))
             dialer.uplink = localAddress.map { Uplink(address: $0) } ?? settings.uplink
             dialer.serverName = settings.serverName
-            dialer.proxy = settings.isPassive ? .direct : self.proxy
+            dialer.proxy = settings.isDialled ? .direct : self.proxy
             return dialer
         }
     }

@@ -83,7 +83,7 @@ final class ServerConnection {
     private var driver: SessionDriver?
     private var ticket: ResumeTicket?
     private var isDialing = false
-    private var directPath = DirectPathPlan()
+    private var replacementPlan = LinkReplacementPlan()
     /// One socket for the process. Nil where the systemd unit forbids netlink.
     private static let sharedRoutingChanges: RoutingChanges? = try? RoutingChanges()
     private let routingChanges: RoutingChanges? = ServerConnection.sharedRoutingChanges
@@ -320,12 +320,12 @@ final class ServerConnection {
 
     // MARK: The direct path
 
-    private var wantsAnotherLink: Bool { self.forwarding != nil || self.directPath.isOffRoute }
+    private var wantsAnotherLink: Bool { self.forwarding != nil || self.replacementPlan.isOffRoute }
 
     /// A connection keeps its source address, and with source routing its uplink, when a better route returns.
     private func checkRoute(of session: SessionDriver) {
         guard
-            self.directPath.checkRoute(
+            self.replacementPlan.checkRoute(
                 now: self.environment.now, generation: { self.routingChanges?.generation },
                 isOffRoute: { session.isLinkOffRoute(of: self.dialer().uplink) })
         else { return }
@@ -338,7 +338,7 @@ final class ServerConnection {
         self.directAttempt?.cancel()
         guard self.wantsAnotherLink, !self.isOver else { return }
         var rng = SystemRandomNumberGenerator()
-        let delay = TimeAmount(self.directPath.delay(using: &rng))
+        let delay = TimeAmount(self.replacementPlan.delay(using: &rng))
         self.directAttempt = self.environment.eventLoop.assumeIsolated().scheduleTask(in: delay) { [weak self] in
             self?.dialDirect()
         }
@@ -349,11 +349,11 @@ final class ServerConnection {
     private func dialDirect() {
         guard !self.isOver, self.wantsAnotherLink, let driver = self.session, driver.isAttached else { return }
         var target = ResumePlan.Target(kind: .own, endpoint: self.currentEndpoint)
-        if self.directPath.isOffRoute, case .detour(let other)? = self.forwarding {
+        if self.replacementPlan.isOffRoute, case .detour(let other)? = self.forwarding {
             target = .init(kind: .detour, endpoint: other)
         }
         var hasTakenOver = false
-        var dialer = self.dialer(to: target.endpoint, for: self.directPath.isOffRoute ? self.peer?.name : nil)
+        var dialer = self.dialer(to: target.endpoint, for: self.replacementPlan.isOffRoute ? self.peer?.name : nil)
         dialer.takeOver = {
             guard !self.isOver, !self.isDialing, self.wantsAnotherLink, !driver.isEnded, driver.isAttached else { return nil }
             (hasTakenOver, self.isDialing) = (true, true)
@@ -362,7 +362,7 @@ final class ServerConnection {
         }
         self.dial(target.endpoint, with: dialer) { result in
             if case .failure(let error) = result {
-                self.directPath.attemptFailed(wasAnswered: hasTakenOver || error.failure == .unwanted)
+                self.replacementPlan.attemptFailed(wasAnswered: hasTakenOver || error.failure == .unwanted)
                 guard hasTakenOver else { return self.planDirectAttempt() }
                 if !self.isOver, !driver.isEnded {
                     self.isDialing = false
@@ -404,8 +404,8 @@ final class ServerConnection {
         self.plan.connected(now: self.environment.now)
         self.forwardsLinks = dialed.peer.forwardsLinks
         self.forwarding = !dialed.peer.isForwarded ? nil : endpoint == self.currentEndpoint ? .balanced : .detour(endpoint)
-        self.directPath.linked(now: self.environment.now)
-        if self.forwarding == nil { self.directPath.linkedDirectly(now: self.environment.now) }
+        self.replacementPlan.linked(now: self.environment.now)
+        if self.forwarding == nil { self.replacementPlan.linkedDirectly(now: self.environment.now) }
         self.planDirectAttempt()
         self.peer = ServerIdentity(dialed.peer)
         self.certificate = dialed.certificate
@@ -460,7 +460,7 @@ extension ServerConnection: SessionDelegate {
         self.owner?.connection(self, lostLink: cause)
         // If only our direction is cut, the server notices the silence first.
         let isSilence = if case .closedByPeer(let close) = cause { close.code == .silent } else { cause == .silent }
-        self.directPath.lost(now: self.environment.now, isSilent: isSilence)
+        self.replacementPlan.lost(now: self.environment.now, isSilent: isSilence)
         let pause = self.plan.lost(now: self.environment.now, isPathDown: isSilence || self.isDetoured)
         if pause == .zero { self.dialResume() } else { self.after(pause) { $0.dialResume() } }
     }

@@ -24,7 +24,7 @@ extension ServerLinks: ServerConnectionOwner {
     func connection(_ connection: ServerConnection, failed error: HandshakeError) {
         let endpoint = connection.endpoint
         self.remove(endpoint)
-        if self.settings.isPassive, error.isConnectFailure { self.absent.insert(endpoint.entry) }
+        if self.settings.isDialled, error.isConnectFailure { self.absent.insert(endpoint.entry) }
         self.plan.dialFailed(endpoint, error.dialFailure, now: self.now, using: &self.rng)
         if error.failure != .unwanted, self.plan.endpoints.contains(endpoint) {
             self.failures[endpoint] = (error.detail, self.failures[endpoint]?.since ?? Timestamp.now())

@@ -77,7 +77,7 @@ extension ServerLinks {
     }
 
     private func learn(_ peers: Peers, from peer: ServerIdentity) {
-        let announcement: ServerAnnouncement = self.settings.isPassive ? self.inboundAnnouncement(peers) : .init(peers)
+        let announcement: ServerAnnouncement = self.settings.isDialled ? self.dialledAnnouncement(peers) : .init(peers)
         let hasChanged = self.directory.learn(
             announcement, from: peer.name, instance: "\(peer.instance)", at: Timestamp.now().wholeSeconds)
         let linked = Set(self.connections.filter(\.isUp).compactMap { $0.peer?.name })

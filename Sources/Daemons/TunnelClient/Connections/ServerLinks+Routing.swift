@@ -17,7 +17,7 @@ extension ServerLinks {
         if self.pods != nil { connection.session?.send(.podsQuery(connection.pods.version)) }
     }
 
-    private var dialledAddresses: [HostPort] { self.settings.isPassive ? [] : self.directory.addresses }
+    private var dialledAddresses: [HostPort] { self.settings.isDialled ? [] : self.directory.addresses }
 
     private var claims: RouteClaims {
         var claims = self.settings.routeClaims

@@ -41,7 +41,7 @@ extension ServerLinks {
     var problem: String? {
         guard !self.connections.contains(where: \.isUp) else { return nil }
         return self.states.compactMap(\.reason).first
-            ?? (self.settings.isPassive ? "no controller has dialled \(self.settings.listen) yet" : "not connected yet")
+            ?? (self.settings.isDialled ? "no controller has dialled \(self.settings.listen) yet" : "not connected yet")
     }
 
     /// Records each link's state, for metrics and for the time at which it was entered.

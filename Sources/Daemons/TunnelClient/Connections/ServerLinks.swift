@@ -38,7 +38,7 @@ final class ServerLinks {
     var packets: ClientPackets?
     /// Nil without `node_network`.
     var direct: DirectLinks?
-    /// On a passive client: the entries whose last dial found no spare connection.
+    /// On a dialled worker: the entries whose last dial found no spare connection.
     var absent: Set<HostPort> = []
     let opener: StreamOpener
     let environment: TransportEnvironment
@@ -88,8 +88,8 @@ final class ServerLinks {
         self.settings = settings
         self.counts = counts
         self.dialer = dialer
-        self.dialer.history = settings.isPassive ? nil : DialHistory(logger: logger)
-        self.file = settings.isPassive ? nil : file
+        self.dialer.history = settings.isDialled ? nil : DialHistory(logger: logger)
+        self.file = settings.isDialled ? nil : file
         self.opener = opener
         self.environment = environment
         self.logger = logger
@@ -103,15 +103,15 @@ final class ServerLinks {
 
     /// Starts dialling. `learned` comes from earlier runs.
     func start(learned: [LearnedServers]) {
-        if !self.settings.isPassive { self.directory.restore(learned) }
+        if !self.settings.isDialled { self.directory.restore(learned) }
         self.entriesChanged()
         self.planUpkeep()
     }
 
-    /// Makes the client passive. Call it before any session is adopted.
-    func takeLinks(from spares: SparePool) {
-        self.dialer.connector = InboundConnector(spares: NIOLoopBound(spares, eventLoop: self.environment.eventLoop))
-        spares.onArrival = { [weak self] in self?.dialled(by: $0) }
+    /// Makes it a dialled worker. Call it before any session is adopted.
+    func takeLinks(from pool: DialledConnectionPool) {
+        self.dialer.connector = DialledWorkerConnector(pool: NIOLoopBound(pool, eventLoop: self.environment.eventLoop))
+        pool.onArrival = { [weak self] in self?.dialled(by: $0) }
     }
 
     private func planUpkeep() {
@@ -138,7 +138,7 @@ final class ServerLinks {
         self.dialer = dialer
         self.dialer.history = history
         self.dialer.connector = connector
-        if !settings.isPassive { self.directory.replaceConfigured(settings.servers) }
+        if !settings.isDialled { self.directory.replaceConfigured(settings.servers) }
         self.plan.setLinks(settings.links)
         self.entriesChanged()
         if history?.forgetRefusedPassword() == true { self.hurry() }

@@ -157,7 +157,7 @@ final class DirectLinks: LinkHost {
         let dialled: [Int] = (granted ?? []).compactMap(\.locator).map { Int($0.dialledPort) }.filter { $0 != 0 }
         let ports: Set<Int> = self.isActive ? self.scope.ports.union(dialled) : []
         if exchange(&self.ports, with: ports) != ports { self.servers.directPortsChanged() }
-        guard !self.servers.settings.isPassive else { return }
+        guard !self.servers.settings.isDialled else { return }
         if self.isActive { self.port.open() } else { self.port.close() }
     }
 

@@ -24,7 +24,7 @@ extension Installation {
 
     /// For a worker that is set up.
     func enrolmentClient(proxy: ProxySettings? = nil) throws -> EnrolmentClient {
-        try enrolmentClient(proxy: proxy, listen: passiveAddress)
+        try enrolmentClient(proxy: proxy, listen: dialledListen)
     }
 
     /// - Parameters:
@@ -35,7 +35,7 @@ extension Installation {
         var client = EnrolmentClient(tls: try .dialer(), proxy: try settings.policy(in: ConfigSource.configEnvironment))
         if let listen {
             let admin = AdminClient(socket: machine.adminSocket(of: .client), timeout: .seconds(60))
-            client.inbound = { SpareConnector(listen: listen, key: $0, admin: admin) }
+            client.dialledConnector = { DialledSetupConnector(listen: listen, key: $0, admin: admin) }
         }
         let environment = ConfigSource.configEnvironment(of: configurationPath)
         var authorities = websocketCAFile

@@ -67,8 +67,8 @@ struct Join: MachineCommand {
         // A new token leaves the listener where it is, which may be behind a port forward. A pattern does not say who is dialled.
         let listen: HostPort? =
             try invitation.place.dial.map {
-                try ControllerAddresses.listening(addresses.listen ?? existing.passiveAddress?.description, dialledAt: $0)
-            } ?? (invitation.terms.names.isExact || request.renewed == nil ? nil : existing.passiveAddress)
+                try ControllerAddresses.listening(addresses.listen ?? existing.dialledListen?.description, dialledAt: $0)
+            } ?? (invitation.terms.names.isExact || request.renewed == nil ? nil : existing.dialledListen)
         if let listen { try existing.expectFree(dialledAt: listen) }
         try await setup(of: existing, listen: listen).join(
             invitation, request, deadline: .now + timeout, isDryRun: options.report.dryRun)

@@ -91,7 +91,7 @@ struct Readdress: MachineCommand {
     }
 
     private func worker(_ existing: Installation, _ earlier: SetupRecord, _ secret: String) async throws -> SetupPlan {
-        guard existing.passiveAddress == nil else {
+        guard existing.dialledListen == nil else {
             throw SetupError(
                 .usage,
                 "the controllers dial this worker; if it has moved, run gotunnelctl readdress \(earlier.name) --dial ADDRESS on one"

@@ -16,8 +16,8 @@ enum PathDiagnosis {
         return findings + rows.compactMap(Self.problem).limited()
     }
 
-    /// In place of the probes of the servers, which a passive client cannot dial.
-    static func inbound(_ status: ClientStatus?, port: Int) -> [Finding] {
+    /// In place of the probes of the servers, which a dialled worker cannot dial.
+    static func dialledWorker(_ status: ClientStatus?, port: Int) -> [Finding] {
         guard let status else { return [] }
         let linked: [String] = status.links.filter { $0.state != .down }.compactMap(\.server)
         let remedy: String = "open TCP port \(port) to the controllers, and see gotunnelctl routes there"

@@ -29,7 +29,7 @@ package struct FirewallNeeds: Sendable, Equatable {
 
     package init(_ settings: ClientSettings) {
         self.init(
-            listen: settings.isPassive || settings.allowsDirectLinks ? settings.listen : nil,
+            listen: settings.isDialled || settings.allowsDirectLinks ? settings.listen : nil,
             intercepting: settings.kubernetes?.intercept,
             nodeNetwork: settings.kubernetes?.nodeNetwork.isEnabled == true ? .client : nil)
     }

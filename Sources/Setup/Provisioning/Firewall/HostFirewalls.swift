@@ -10,13 +10,13 @@ package enum HostFirewalls {
         guard existing.machine.root.isEmpty else { return [] }
         var steps: [Step] = []
         // All clients of a machine share one set of rules, which has one port.
-        if let port = needs.port, existing.nodeOwner != nil || existing.otherPassivePort != nil {
+        if let port = needs.port, existing.nodeOwner != nil || existing.otherDialledPort != nil {
             steps.append(
                 .task("open TCP port \(port)") { .skipped("the firewall's rules are another client's, so open it yourself") })
         }
         guard existing.nodeOwner == nil else { return steps }
         var needs: FirewallNeeds = needs
-        needs.port = existing.otherPassivePort ?? needs.port
+        needs.port = existing.otherDialledPort ?? needs.port
         let isRemoval = needs == FirewallNeeds()
         for firewall in Self.all(for: role) {
             guard isRemoval ? await firewall.hasOwnRules() : await firewall.isActive() else { continue }

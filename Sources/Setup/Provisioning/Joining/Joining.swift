@@ -33,7 +33,7 @@ package struct Joining {
     /// Repeats an earlier join, without asking the servers.
     package func `repeat`(_ earlier: SetupRecord, secret: String) async throws -> Joined {
         var record = earlier
-        if earlier.listen != nil, let listen, listen != existing.passiveAddress { record.listen = "\(listen)" }
+        if earlier.listen != nil, let listen, listen != existing.dialledListen { record.listen = "\(listen)" }
         record.mode = try await host.mode(invitation: nil)
         record.directListen = existing.directListen(for: record)
         return Joined(existing, record, secret: secret, extra: try await host.kubernetesSteps(record, kubeconfig: nil))

@@ -5,7 +5,7 @@ import Settings
 extension Installation {
     /// Throws if a worker that the controllers dial would take another daemon's port.
     package func expectFree(dialledAt listen: HostPort) throws(SetupError) {
-        guard listen != self.passiveAddress else { return }
+        guard listen != self.dialledListen else { return }
         try self.otherListeners.expectFree(listen) {
             "get an invitation with --dial HOST:\($0), or behind a port forward pass --listen :\($0)"
         }

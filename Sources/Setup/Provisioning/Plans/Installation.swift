@@ -24,7 +24,7 @@ package struct Installation: Sendable {
     /// The unit of another client that makes this machine a Kubernetes Node. The kubelet and the kernel's rules are then its own.
     package var nodeOwner: String?
     /// The port of another client of this machine that its controllers dial.
-    var otherPassivePort: Int?
+    var otherDialledPort: Int?
     package var otherListeners = OtherListeners()
 
     /// A machine that has nothing.
@@ -41,7 +41,7 @@ package struct Installation: Sendable {
         let server: Installation? = role == .client ? try? Self.read(.server, on: machine) : nil
         found.otherListeners.listeners = (others + [server]).compactMap { $0?.listener }
         guard role == .client else { return found }
-        found.otherPassivePort = others.compactMap(\.passiveAddress).first?.port
+        found.otherDialledPort = others.compactMap(\.dialledListen).first?.port
         if !found.isNode { found.nodeOwner = others.first(where: \.isNode)?.machine.unit(of: .client) }
         return found
     }
@@ -53,7 +53,7 @@ package struct Installation: Sendable {
         }
         let address: HostPort? =
             role == .server
-            ? settings?.server?.address : settings?.client.flatMap { $0.isPassive || $0.allowsDirectLinks ? $0.listen : nil }
+            ? settings?.server?.address : settings?.client.flatMap { $0.isDialled || $0.allowsDirectLinks ? $0.listen : nil }
         return address.map { (machine.unit(of: role), $0) }
     }
 
@@ -119,9 +119,9 @@ package struct Installation: Sendable {
     }
 
     /// Where a worker that the controllers dial listens; nil for any other machine.
-    package var passiveAddress: HostPort? {
+    package var dialledListen: HostPort? {
         guard let edited = editedSettings?.client else { return record?.listen.flatMap { HostPort($0) } }
-        return edited.isPassive ? edited.listen : nil
+        return edited.isDialled ? edited.listen : nil
     }
 
     /// Where the daemon keeps its state.

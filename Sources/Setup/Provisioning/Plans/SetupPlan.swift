@@ -98,7 +98,7 @@ package struct SetupPlan: Sendable {
             explicit: explicit.union(existing.networkKeys(unless: record)))
         var plan = SetupPlan(existing, record: record, configuration: change, secret: token)
         (plan.proxyPassword, plan.websocketCA) = (password, websocketCA)
-        plan.listen = record.listen == existing.record?.listen ? existing.passiveAddress : record.listen.flatMap { HostPort($0) }
+        plan.listen = record.listen == existing.record?.listen ? existing.dialledListen : record.listen.flatMap { HostPort($0) }
         return plan
     }
 

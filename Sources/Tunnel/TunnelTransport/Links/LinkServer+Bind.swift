@@ -17,9 +17,10 @@ extension LinkServer {
     }
 
     /// Listens on a worker, for the links of other workers and for the servers' spare connections.
-    package func bind(host: String, port: Int, inherited: CInt?, spares: NIOLoopBound<SparePool>) -> EventLoopFuture<any Channel>
-    {
-        self.bind(host: host, port: port, inherited: inherited, on: spares.eventLoop) { _ in spares.value.makeHandler() }
+    package func bind(
+        host: String, port: Int, inherited: CInt?, pool: NIOLoopBound<DialledConnectionPool>
+    ) -> EventLoopFuture<any Channel> {
+        self.bind(host: host, port: port, inherited: inherited, on: pool.eventLoop) { _ in pool.value.makeHandler() }
     }
 
     private func bind(

@@ -3,7 +3,7 @@ import NIOCore
 import TunnelWire
 
 /// The connections that servers have made to this worker, and the dials that wait for one. Bound to its event loop.
-package final class SparePool {
+package final class DialledConnectionPool {
     private struct Waiter {
         let server: ServerName?
         let key: AuthenticationKey?
@@ -20,7 +20,7 @@ package final class SparePool {
     package var onArrival: (ServerName) -> Void = { _ in }
     private let eventLoop: any EventLoop
     /// The oldest first.
-    private var spares: [(server: ServerName, handler: SpareHandler)] = []
+    private var idle: [(server: ServerName, handler: DialledWorkerHandler)] = []
     private var waiters: [Waiter] = []
 
     package init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }
@@ -46,7 +46,7 @@ package final class SparePool {
     }
 
     package func close() {
-        for spare in exchange(&self.spares, with: []) { spare.handler.close() }
+        for spare in exchange(&self.idle, with: []) { spare.handler.close() }
         for waiter in exchange(&self.waiters, with: []) {
             waiter.timer.cancel()
             waiter.promise.fail(HandshakeError(connectFailure: "the worker has stopped listening"))
@@ -54,14 +54,14 @@ package final class SparePool {
     }
 
     /// For the start of an accepted connection's pipeline.
-    func makeHandler() -> SpareHandler {
-        SpareHandler(server: nil, keys: { ([self.key] + self.waiters.map(\.key)).compactMap(\.self) }) { handler, event in
+    func makeHandler() -> DialledWorkerHandler {
+        DialledWorkerHandler(server: nil, keys: { ([self.key] + self.waiters.map(\.key)).compactMap(\.self) }) { handler, event in
             guard case .authenticated(let server, let context) = event else {
-                return self.spares.removeAll { $0.handler === handler }
+                return self.idle.removeAll { $0.handler === handler }
             }
             context.fireUserInboundEventTriggered(EntryHandler.Released())
-            self.spares.append((server, handler))
-            if self.spares.count > Self.limit { self.spares.removeFirst().handler.close() }
+            self.idle.append((server, handler))
+            if self.idle.count > Self.limit { self.idle.removeFirst().handler.close() }
             self.serveWaiters()
             self.onArrival(server)
         }
@@ -71,9 +71,9 @@ package final class SparePool {
         for (position, waiter) in self.waiters.enumerated() {
             // For any server the oldest, so that repeated requests go to each in turn.
             let index: Int? =
-                waiter.server == nil ? self.spares.indices.first : self.spares.lastIndex { $0.server == waiter.server }
+                waiter.server == nil ? self.idle.indices.first : self.idle.lastIndex { $0.server == waiter.server }
             guard let index else { continue }
-            let handler: SpareHandler = self.spares.remove(at: index).handler
+            let handler: DialledWorkerHandler = self.idle.remove(at: index).handler
             self.waiters.remove(at: position).timer.cancel()
             handler.onEvent = { _, event in
                 if case .activated(let context) = event { waiter.promise.succeed(context.channel) }

@@ -12,7 +12,7 @@ import TunnelWire
 /// Keeps a spare connection to each worker that is dialled. Bound to its event loop.
 final class WorkerDialer {
     private final class Line {
-        var spare: SpareConnection?
+        var connection: DialledConnection?
         let retry = TimerQueue.Timer()
         var downSince: Instant?
         var problem: String? = "dialling"
@@ -64,18 +64,19 @@ final class WorkerDialer {
     /// Why no machine with one of these keys answers at the address; nil if one does.
     func probe(_ address: HostPort, keys: [AuthenticationKey]) -> EventLoopFuture<String?> {
         let promise: EventLoopPromise<String?> = self.environment.eventLoop.makePromise()
-        var spare: SpareConnection?
-        spare = self.connect(to: address, keys: { keys }) { event in
-            spare.take()?.close()
+        var connection: DialledConnection?
+        connection = self.connect(to: address, keys: { keys }) { event in
+            connection.take()?.close()
             if case .failed(let error) = event { promise.succeed(error.detail) } else { promise.succeed(nil) }
         }
         return promise.futureResult
     }
 
     private func connect(
-        to address: HostPort, keys: @escaping () -> [AuthenticationKey], report: @escaping (SpareConnection.Event) -> Void
-    ) -> SpareConnection {
-        SpareConnection(to: address, from: self.name, for: self.links, on: self.environment.eventLoop, keys: keys, report: report)
+        to address: HostPort, keys: @escaping () -> [AuthenticationKey], report: @escaping (DialledConnection.Event) -> Void
+    ) -> DialledConnection {
+        DialledConnection(
+            to: address, from: self.name, for: self.links, on: self.environment.eventLoop, keys: keys, report: report)
     }
 
     /// Or ends the line, if it is no longer wanted.
@@ -84,14 +85,16 @@ final class WorkerDialer {
         let keys: () -> [AuthenticationKey] = { self.targets.keys(of: target, now: .now()) }
         self.environment.timers.cancel(line.retry)
         guard !self.isStopped, !keys().isEmpty else {
-            self.lines.removeValue(forKey: target)?.spare?.close()
+            self.lines.removeValue(forKey: target)?.connection?.close()
             return
         }
         self.lines[target] = line
-        if line.spare == nil { line.spare = self.connect(to: target.address, keys: keys) { self.handle($0, line, target) } }
+        if line.connection == nil {
+            line.connection = self.connect(to: target.address, keys: keys) { self.handle($0, line, target) }
+        }
     }
 
-    private func handle(_ event: SpareConnection.Event, _ line: Line, _ target: DialTargets.Target) {
+    private func handle(_ event: DialledConnection.Event, _ line: Line, _ target: DialTargets.Target) {
         let now: Instant = self.environment.now
         switch event {
         case .ready:
@@ -103,7 +106,7 @@ final class WorkerDialer {
             line.problem = error.detail
             line.downSince = line.downSince ?? now
         }
-        line.spare = nil
+        line.connection = nil
         let outage: Duration = now - (line.downSince ?? now)
         if outage > Self.longestPause { self.logFailure(of: target, reason: line.problem ?? "") }
         let pause: Duration = RedialPace.pause(afterOutageOf: outage, atMost: Self.longestPause)

@@ -36,7 +36,7 @@ package final class WorkerPort: LinkHost {
         role: .server, name: "worker", installation: WireID(high: 0, low: 0), instance: WireID(high: 0, low: 0), software: "")
 
     let address: HostPort
-    let spares: SparePool
+    let pool: DialledConnectionPool
     weak var host: (any LinkHost)?
     /// Called when it has begun to listen, or has failed to.
     var onChange: () -> Void = {}
@@ -53,7 +53,7 @@ package final class WorkerPort: LinkHost {
         logger: Logger
     ) {
         self.address = address
-        self.spares = SparePool(eventLoop: environment.eventLoop)
+        self.pool = DialledConnectionPool(eventLoop: environment.eventLoop)
         self.provider = provider
         self.environment = environment
         self.inherited = inherited
@@ -61,7 +61,7 @@ package final class WorkerPort: LinkHost {
     }
 
     /// For a setup command: listens until a server that knows the key has dialled. Call it on `eventLoop`.
-    package static func takeSpare(
+    package static func takeDialledConnection(
         at address: HostPort, key: AuthenticationKey, on eventLoop: any EventLoop
     ) -> EventLoopFuture<any Channel> {
         let environment = TransportEnvironment(
@@ -69,16 +69,16 @@ package final class WorkerPort: LinkHost {
         let logger = Logger(label: "") { _ in SwiftLogNoOpLogHandler() }
         let port = WorkerPort(at: address, provider: .default, environment: environment, inherited: nil, logger: logger)
         return port.bind().assumeIsolated().flatMap { listener in
-            port.spares.take(from: nil, accepting: key, timeout: Self.dialTimeout).assumeIsolated().always { _ in
+            port.pool.take(from: nil, accepting: key, timeout: Self.dialTimeout).assumeIsolated().always { _ in
                 listener.close(promise: nil)
-                port.spares.close()
+                port.pool.close()
             }.nonisolated()
         }.nonisolated()
     }
 
     /// For a setup command that finds this daemon on the port: the file descriptor of any server's connection.
-    func lendSpare(accepting key: AuthenticationKey) -> EventLoopFuture<CInt> {
-        self.spares.take(from: nil, accepting: key, timeout: Self.dialTimeout).flatMapThrowing { channel in
+    func lendDialledConnection(accepting key: AuthenticationKey) -> EventLoopFuture<CInt> {
+        self.pool.take(from: nil, accepting: key, timeout: Self.dialTimeout).flatMapThrowing { channel in
             defer { channel.close(promise: nil) }
             guard let descriptor = ListeningSocket.duplicate(channel) else { throw ChannelError.alreadyClosed }
             return descriptor
@@ -108,7 +108,7 @@ package final class WorkerPort: LinkHost {
         guard case .listening(let channel) = self.state else { return }
         self.state = .closed
         channel.close(promise: nil)
-        self.spares.close()
+        self.pool.close()
     }
 
     /// Stops accepting. New connections queue in the kernel for the next process.
@@ -161,7 +161,7 @@ package final class WorkerPort: LinkHost {
                 .worker, at: try? SocketAddress(ipAddress: host, port: self.address.port))
             return server.bind(
                 host: host, port: self.address.port, inherited: socket?.descriptor,
-                spares: NIOLoopBound(self.spares, eventLoop: eventLoop))
+                pool: NIOLoopBound(self.pool, eventLoop: eventLoop))
         } catch {
             return eventLoop.makeFailedFuture(error)
         }

@@ -5,7 +5,7 @@ import Support
 /// A dial that gets no connection costs nothing, and is repeated at the same pace. One that is answered costs a TLS handshake,
 /// and behind a single public address never succeeds, so it doubles the delay. So does a direct link that soon goes silent,
 /// because each such return stalls the streams for a heartbeat timeout, and one whose route soon changes again.
-struct DirectPathPlan: Sendable {
+struct LinkReplacementPlan: Sendable {
     private static let first = Duration.seconds(2)
     private static let longest = Duration.seconds(600)
     /// A direct link that lasts this long shows that the path works.

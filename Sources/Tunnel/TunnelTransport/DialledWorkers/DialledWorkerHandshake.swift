@@ -5,7 +5,7 @@ import TunnelWire
 /// What precedes TLS on a connection that a server has made to a worker. Sans-IO; docs/protocol.md has the messages.
 ///
 /// It only keeps strangers from getting a client's HELLO and PROOF. The link's own handshake follows, with the usual roles.
-struct ReverseHandshake {
+struct DialledWorkerHandshake {
     enum Event: Equatable {
         case send([UInt8])
         /// Both ends know a key. The connection is now a spare.

@@ -4,14 +4,14 @@ import Testing
 
 @testable import TunnelTransport
 
-@Suite struct ReverseHandshakeTests {
+@Suite struct DialledWorkerHandshakeTests {
     private struct End {
-        var machine: ReverseHandshake
+        var machine: DialledWorkerHandshake
         var keys: [UInt8]
-        var events: [ReverseHandshake.Event] = []
+        var events: [DialledWorkerHandshake.Event] = []
 
         init(_ server: String?, nonce: UInt8, keys: [UInt8]) {
-            self.machine = ReverseHandshake(server: server, nonce: Array(repeating: nonce, count: 16))
+            self.machine = DialledWorkerHandshake(server: server, nonce: Array(repeating: nonce, count: 16))
             self.keys = keys
         }
 

@@ -1,10 +1,10 @@
 import Addresses
 import TunnelWire
 
-/// How a passive client learns of its servers.
+/// How a dialled worker learns of its servers.
 extension ServerLinks {
     func dialled(by server: ServerName) {
-        let entry: HostPort = self.inboundAddress(of: server)
+        let entry: HostPort = self.placeholder(of: server)
         if !self.directory.configured.contains(entry) {
             self.directory.replaceConfigured(self.directory.configured.suffix(ServerDirectory.maximumServers - 1) + [entry])
             self.entriesChanged()
@@ -16,17 +16,17 @@ extension ServerLinks {
     }
 
     /// Replaces the announced addresses, which may be another machine's in this worker's network.
-    func inboundAnnouncement(_ peers: Peers) -> ServerAnnouncement {
+    func dialledAnnouncement(_ peers: Peers) -> ServerAnnouncement {
         let announcement = ServerAnnouncement(
             version: peers.version,
             servers: peers.servers.filter { !$0.name.isEmpty }.map {
-                .init(name: $0.name, addresses: [self.inboundAddress(of: $0.name)])
+                .init(name: $0.name, addresses: [self.placeholder(of: $0.name)])
             })
         if peers.isComplete { self.directory.replaceConfigured(announcement.addresses) }
         return announcement
     }
 
-    private func inboundAddress(of server: ServerName) -> HostPort {
-        InboundConnector.address(of: server, port: self.settings.listen.port)
+    private func placeholder(of server: ServerName) -> HostPort {
+        DialledWorkerConnector.address(of: server, port: self.settings.listen.port)
     }
 }

@@ -9,18 +9,18 @@ import TunnelClient
 import TunnelTransport
 
 /// Gets a setup command a connection that a controller has made to this worker: by listening, or from the daemon if that does.
-struct SpareConnector: LinkConnector {
+struct DialledSetupConnector: LinkConnector {
     let listen: HostPort
     let key: AuthenticationKey
     let admin: AdminClient
 
     func connect(_ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
-        WorkerPort.takeSpare(at: self.listen, key: self.key, on: request.eventLoop).flatMapError { error in
+        WorkerPort.takeDialledConnection(at: self.listen, key: self.key, on: request.eventLoop).flatMapError { error in
             guard (error as? IOError)?.errnoCode == EADDRINUSE else {
                 return request.eventLoop.makeFailedFuture(self.explain(error))
             }
             return NIOThreadPool.singleton.runIfActive(eventLoop: request.eventLoop) {
-                try self.admin.takeSpare(SpareRequest(key: self.key.reveal()))
+                try self.admin.takeDialledConnection(DialledConnectionRequest(key: self.key.reveal()))
             }
             .flatMap { ClientBootstrap(group: request.eventLoop).withConnectedSocket($0) }
             .flatMapErrorThrowing { throw self.explain(($0 as? AdminClientError)?.status == 502 ? $0 : error) }

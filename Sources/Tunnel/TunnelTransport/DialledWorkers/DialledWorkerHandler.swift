@@ -3,8 +3,8 @@ import Identity
 import NIOCore
 import TunnelWire
 
-/// Drives a `ReverseHandshake` at either end, and leaves the pipeline when the connection becomes a link.
-final class SpareHandler: ChannelInboundHandler, RemovableChannelHandler {
+/// Drives a `DialledWorkerHandshake` at either end, and leaves the pipeline when the connection becomes a link.
+final class DialledWorkerHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
@@ -15,18 +15,19 @@ final class SpareHandler: ChannelInboundHandler, RemovableChannelHandler {
         case failed(HandshakeError)
     }
 
-    var onEvent: ((SpareHandler, Event) -> Void)?
+    var onEvent: ((DialledWorkerHandler, Event) -> Void)?
     private let keys: () -> [AuthenticationKey]
-    private var handshake: ReverseHandshake
+    private var handshake: DialledWorkerHandshake
     private var context: ChannelHandlerContext?
     private var timer: Scheduled<Void>?
     /// At the worker, until the first byte shows whether another worker has dialled instead of a server.
     private var mayBeDirectLink: Bool
 
     /// - Parameter server: the name of this end; nil at the worker.
-    init(server: ServerName?, keys: @escaping () -> [AuthenticationKey], onEvent: @escaping (SpareHandler, Event) -> Void) {
+    init(server: ServerName?, keys: @escaping () -> [AuthenticationKey], onEvent: @escaping (DialledWorkerHandler, Event) -> Void)
+    {
         var rng = SystemRandomNumberGenerator()
-        self.handshake = ReverseHandshake(server: server, nonce: rng.nonce())
+        self.handshake = DialledWorkerHandshake(server: server, nonce: rng.nonce())
         self.mayBeDirectLink = server == nil
         self.keys = keys
         self.onEvent = onEvent
@@ -48,7 +49,7 @@ final class SpareHandler: ChannelInboundHandler, RemovableChannelHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes: ByteBuffer = self.unwrapInboundIn(data)
-        if exchange(&self.mayBeDirectLink, with: false), bytes.readableBytesView.first != ReverseHandshake.signature.first {
+        if exchange(&self.mayBeDirectLink, with: false), bytes.readableBytesView.first != DialledWorkerHandshake.signature.first {
             self.onEvent = nil
             context.fireChannelRead(data)
             return context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
@@ -61,7 +62,7 @@ final class SpareHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    private func handle(_ event: ReverseHandshake.Event, _ context: ChannelHandlerContext) {
+    private func handle(_ event: DialledWorkerHandshake.Event, _ context: ChannelHandlerContext) {
         switch event {
         case .send(let bytes): context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(bytes: bytes)), promise: nil)
         case .authenticated(let server):

@@ -4,7 +4,7 @@ import NIOCore
 import TunnelWire
 
 /// One connection from a server to a worker, until that takes it for a link. Bound to its event loop.
-package final class SpareConnection {
+package final class DialledConnection {
     package enum Event {
         case ready
         /// Final, like the following. The `LinkServer` has it now.
@@ -13,7 +13,7 @@ package final class SpareConnection {
     }
 
     private var report: ((Event) -> Void)?
-    private weak var handler: SpareHandler?
+    private weak var handler: DialledWorkerHandler?
 
     /// - Parameter keys: those of which the worker may have one.
     package init(
@@ -29,7 +29,7 @@ package final class SpareConnection {
             do {
                 let channel: any Channel = try result.get()
                 guard self.report != nil else { return channel.close(promise: nil) }
-                let handler = SpareHandler(server: name, keys: keys) { self.handle($1, server) }
+                let handler = DialledWorkerHandler(server: name, keys: keys) { self.handle($1, server) }
                 self.handler = handler
                 try channel.pipeline.syncOperations.addHandler(handler)
             } catch {
@@ -44,7 +44,7 @@ package final class SpareConnection {
         self.handler?.close()
     }
 
-    private func handle(_ event: SpareHandler.Event, _ server: LinkServer) {
+    private func handle(_ event: DialledWorkerHandler.Event, _ server: LinkServer) {
         switch event {
         case .authenticated: self.report?(.ready)
         case .failed(let error): self.report.take()?(.failed(error))
