@@ -159,7 +159,7 @@ release:  ## makes the packages, tarballs and images for x86-64 and arm64, and S
 
 deb-upgrade:  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
 	@$(call release_build,deb-upgrade)
-	@scripts/rehearse-deb-upgrade $(DEB_UPGRADE)
+	@scripts/as-root /usr/bin/pytest-3 -c pytest.ini Tests/System/packages -k chosen_releases $(DEB_UPGRADE)
 
 clean:  ## removes everything that was built
 	rm -rf .build .build-* Fuzz/.build Fuzz/.build-* bin dist

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 # By itself, pytest explains failed assertions only in test modules, and not in those that they import.
-pytest.register_assert_rewrite(*(package.parent.name for package in Path(__file__).parent.glob("*/__init__.py")))
+pytest.register_assert_rewrite("tunnelkit", *(package.parent.name for package in Path(__file__).parent.glob("*/__init__.py")))
 
 from tunnelkit.admin import PROGRAMS  # noqa: E402
 
 from support import CANNOT_RUN_HERE, ROOT, logs  # noqa: E402
-from support.processes import run_script, supervised, temporary_directory  # noqa: E402
+from support.processes import new_world, run_script, supervised, temporary_directory  # noqa: E402
 
 
 def pytest_addoption(parser):
@@ -21,6 +21,12 @@ def pytest_addoption(parser):
     group.addoption("--record", action="store_true", help="write the files in Tests/Golden instead of checking them")
     group.addoption("--lab", action="append", metavar="NAME", help="run in this Kubernetes lab only; may be repeated")
     group.addoption("--keep-lab", action="store_true", help="leave the lab up, and use one that was left up")
+    group = parser.getgroup("make deb-upgrade")
+    group.addoption("--from", type=Path, metavar="FILE", help="the old tarball, or any of the old packages")
+    group.addoption("--to", type=Path, metavar="FILE", help="the same for the new version")
+    group.addoption("--streams", type=int, default=200, metavar="N", help="lasting connections (200)")
+    group.addoption("--activated", action="store_true", help="systemd holds the link port")
+    group.addoption("--apt", action="store_true", help="install with apt-get instead of dpkg")
 
 
 def pytest_configure():
@@ -116,6 +122,13 @@ def children(directory):
     """Starts processes that end with the test. Their logs are in `directory`, and are shown if the test fails."""
     with supervised(directory) as children:
         yield children
+
+
+@pytest.fixture
+def world(programs):
+    """Empty. scripts/tunnelkit/world.py shows how to fill it."""
+    with new_world(programs) as world:
+        yield world
 
 
 @pytest.fixture

@@ -3,14 +3,14 @@
 import base64
 import hmac
 import json
-import re
 import secrets
 import time
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from tunnelkit.admin import AdminSocket, output_of
+from tunnelkit.commands import checked
+from tunnelkit.hosts import run
+from tunnelkit.machines import Machine
 from tunnelkit.processes import wait_until
 
 from . import cable
@@ -18,7 +18,7 @@ from .fleet import TIMEOUT
 from .load import Load
 from .loopback import gbit_of
 from .measure import OURS, Figure, Measure, Pace, Site, Stage
-from .packet_tunnels import BACKEND_PORT, Host, node_address, server_section, succeeds
+from .packet_tunnels import BACKEND_PORT, succeeds
 from .routes import start_raw_backend
 
 UPLINK_MBIT: int = 20
@@ -29,23 +29,8 @@ SITE_SIZE: int = 4
 CONVERSATIONS: int = 100
 
 
-@dataclass(frozen=True)
-class Worker:
-    host: Host
-    admin: AdminSocket
-
-    def links(self) -> int:
-        match = re.search(rb'^gotunnel_paths\{state="direct"\} (\d+)', self.admin.get("/metrics")[1], re.MULTILINE)
-        return int(match[1]) if match else 0
-
-
-def _start_daemon(site: Site, host: Host, role: str, name: str, keys: list[str]) -> AdminSocket:
-    here = site.directory
-    admin = AdminSocket(here / f"{name}.sock")
-    lines = [f"{role}:", f"name: {name}", f"state_dir: {here}/{name}", f"admin: {{socket: {admin.path}}}", *keys]
-    (here / f"{name}.yaml").write_text("\n  ".join(lines) + "\n")
-    site.children.start(name, [*host, site.programs / f"gotunnel-{role}", "--config", here / f"{name}.yaml"])
-    return admin
+def _links(worker: Machine) -> int:
+    return int(worker.admin.counter('gotunnel_paths{state="direct"}'))
 
 
 def _enrol(directory: Path, number: int) -> dict[str, str]:
@@ -59,45 +44,47 @@ def _enrol(directory: Path, number: int) -> dict[str, str]:
             "since": "2026-01-01T00:00:00.000Z"}
 
 
-def _start_server(site: Site, host: Host, workers: int) -> AdminSocket:
-    here = site.directory
-    admin = _start_daemon(site, host, "server", "c1", [f'addr: "{cable.FAR}:17000"', "tokens: []", server_section(here)])
-    wait_until("the server has its node address", partial(node_address, admin), site.children)
+def _start_server(network: cable.Network, workers: int) -> Machine:
+    here = network.directory
+    network.plan_cluster(network.names[:1], [])
+    server = network.start(network.names[0])
+    network.wait("the server has its node address", server.node_address)
     backup = {"workers": [_enrol(here, number) for number in range(workers)], "settings": "kubernetes: {direct_links: true}"}
     (here / "backup.json").write_text(json.dumps(backup))
-    output_of([site.programs / "gotunnelctl", "enrolment", "import", "--socket", admin.path, here / "backup.json"])
-    return admin
+    checked(server.attempt("enrolment", "import", here / "backup.json"))
+    return server
 
 
-def _start_site(site: Site, router: Host, number: int, is_direct: bool = True) -> list[Worker]:
-    """Its subnet is not a private one, so that other sites dial it."""
+def _start_site(site: Site, network: cable.Network, number: int, is_direct: bool = True) -> list[Machine]:
+    """Behind the network's last host. Its subnet is not a private one, so that other sites dial it."""
     workers = []
-    for index, host in enumerate(cable.lay_site(site, router, f"198.18.{number}", SITE_SIZE), number * SITE_SIZE):
-        keys = [f'server_addrs: ["{cable.FAR}:17000"]', f"token_file: {site.directory}/w{index}.token",
-                f"kubernetes: {{node_network: true, direct_links: {json.dumps(is_direct)}}}"]
-        workers.append(Worker(host, _start_daemon(site, host, "client", f"w{index}", keys)))
+    for index in range(SITE_SIZE):
+        name = f"w{number * SITE_SIZE + index}"
+        network.host(name, f"198.18.{number}.{index + 2}", network.names[-1])
+        run(name, f"ip route replace default via 198.18.{number}.1 congctl {site.congestion_control}")
+        workers.append(network.start(name, f"node_network: true, direct_links: {json.dumps(is_direct)}"))
     for worker in workers:
-        wait_until("a worker has its node address", partial(node_address, worker.admin), site.children, TIMEOUT)
+        network.wait("a worker has its node address", worker.node_address, TIMEOUT)
     return workers
 
 
-def _wait_for_links(site: Site, workers: list[Worker], count: int) -> None:
-    wait_until("the workers have their direct links", lambda: all(worker.links() >= count for worker in workers),
+def _wait_for_links(site: Site, workers: list[Machine], count: int) -> None:
+    wait_until("the workers have their direct links", lambda: all(_links(worker) >= count for worker in workers),
                site.children, TIMEOUT, pause=0.5)
 
 
 def _raise_neighbours(site: Site) -> dict[str, tuple[Load, str]]:
     uplink = cable.lay(site, 0, UPLINK_MBIT * UPLINK_MS * 150, UPLINK_MS, UPLINK_MBIT)
-    output_of([*uplink.far, "ip", "route", "add", "default", "dev", "cable", "congctl", site.congestion_control])
-    _start_server(site, uplink.far, 2 * SITE_SIZE)
+    run(uplink.names[0], f"ip route add default dev cable congctl {site.congestion_control}")
+    _start_server(uplink, 2 * SITE_SIZE)
     sides = {}
     for number, name in enumerate((RELAYED, OURS)):
-        sender, receiver, *_ = _start_site(site, uplink.near, number, is_direct=name == OURS)
+        sender, receiver, *_ = _start_site(site, uplink, number, is_direct=name == OURS)
         _wait_for_links(site, [sender], SITE_SIZE - 1 if name == OURS else 0)
-        start_raw_backend(site.afterwards.enter_context(site.part()), f"0.0.0.0:{BACKEND_PORT}", receiver.host)
-        address = node_address(receiver.admin)
-        wait_until("the neighbour answers", partial(succeeds, [*sender.host, "ping", "-c1", "-W1", address]), site.children)
-        sides[name] = (Load(site.load.program, sender.host), f"{address}:{BACKEND_PORT}")
+        start_raw_backend(site.afterwards.enter_context(site.part()), f"0.0.0.0:{BACKEND_PORT}", tuple(receiver.launcher))
+        address = receiver.node_address()
+        uplink.wait("the neighbour answers", partial(succeeds, [*sender.launcher, "ping", "-c1", "-W1", address]))
+        sides[name] = (Load(site.load.program, tuple(sender.launcher)), f"{address}:{BACKEND_PORT}")
     return sides
 
 
@@ -109,19 +96,19 @@ def _transfer(side: tuple[Load, str], seconds: float) -> dict[str, float]:
 
 def _count(outer: Site, seconds: float) -> dict[str, float]:
     with outer.part() as site:
-        hub, = cable.lay_lan(site, 1)
-        server = _start_server(site, hub, FLEET)
-        workers = [worker for number in range(FLEET // SITE_SIZE) for worker in _start_site(site, hub, number)]
+        network = cable.lay_lan(site, 1)
+        server = _start_server(network, FLEET)
+        workers = [worker for number in range(FLEET // SITE_SIZE) for worker in _start_site(site, network, number)]
 
         def sample(key: str) -> dict[str, float]:
             time.sleep(seconds)
-            return {f"sites_{key}_links": sum(worker.links() for worker in workers) / 2,
-                    f"sites_{key}_introductions": server.counter("gotunnel_introductions")}
+            return {f"sites_{key}_links": sum(map(_links, workers)) / 2,
+                    f"sites_{key}_introductions": server.admin.counter("gotunnel_introductions")}
 
         _wait_for_links(site, workers, SITE_SIZE - 1)
         idle = sample("idle")
         for one, other in zip(workers[:CONVERSATIONS], workers[-CONVERSATIONS:], strict=True):
-            output_of([*one.host, "ping", "-A", "-c5", "-w30", node_address(other.admin)])
+            run(one.name, f"ping -A -c5 -w30 {other.node_address()}")
         _wait_for_links(site, workers[:CONVERSATIONS], SITE_SIZE)
         return idle | sample("talking")
 

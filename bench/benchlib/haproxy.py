@@ -12,7 +12,7 @@ CIPHER = "TLS_AES_128_GCM_SHA256"
 """What gotunnel's links agree on as well, where processors have instructions for AES."""
 
 
-def start_pair(site: Site, targets: list[int], ends: cable.Cable | None = None) -> tuple[list[int], list]:
+def start_pair(site: Site, targets: list[int], ends: cable.Network | None = None) -> tuple[list[int], list]:
     """Returns a port that leads to each of the target ports, and the two processes, the client's side first.
 
     Each TCP connection gets a TLS connection of its own. Defaults but for the cipher and limits: as many threads as

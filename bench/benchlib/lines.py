@@ -25,7 +25,7 @@ HEAD_START_SECONDS = 10
 """Long enough for a stream's window, and with it an unbounded queue, to grow."""
 
 
-def _start_tunnel(site: Site, ends: cable.Cable, proxy: str = "none", launcher: tuple[str, ...] = ()) -> tuple[str, str]:
+def _start_tunnel(site: Site, ends: cable.Network, proxy: str = "none", launcher: tuple[str, ...] = ()) -> tuple[str, str]:
     """Returns where the near end reaches the backend: through the tunnel, and past it."""
     backend, server, forward = free_ports(3)
     start_raw_backend(site, f"0.0.0.0:{backend}", ends.far)
@@ -40,8 +40,9 @@ def _start_squid(site: Site, within: tuple[str, ...]) -> str:
         f"http_port {LOOPBACK}:{PROXY_PORT}\nhttp_access allow all\npid_filename none\ncache deny all\ncache_mem 0\n"
         f"pinger_enable off\nvisible_hostname proxy\nnetdb_filename none\ndns_nameservers {LOOPBACK}\n"
         "cache_log /dev/null\naccess_log none\nshutdown_lifetime 0 seconds\n")
-    # `ip netns exec` gives it mounts of its own, so its shared memory goes when it does.
-    site.children.start("squid", [*within, "sh", "-c", f"mount -t tmpfs tmpfs /dev/shm && exec squid -N -d 1 -f {path}"])
+    # With mounts of its own, its shared memory goes when it does.
+    script = f"mount -t tmpfs tmpfs /dev/shm && exec squid -N -d 1 -f {path}"
+    site.children.start("squid", [*within, "unshare", "--mount", "sh", "-c", script])
     wait_until("Squid listens", lambda: bool(subprocess.check_output([*within, "ss", "-Hltn", f"sport = :{PROXY_PORT}"])),
                site.children)
     return f"{LOOPBACK}:{PROXY_PORT}"

@@ -3,30 +3,25 @@
 import time
 from functools import partial
 
-from tunnelkit.admin import AdminSocket, make_token, output_of
+from tunnelkit.admin import AdminSocket, output_of
 from tunnelkit.processes import anonymous_memory_bytes, cpu_seconds, wait_until
 
 from . import cable
 from .files import file_limit
 from .fleet import SPARE_FILES, TIMEOUT
 from .measure import OURS, Figure, Measure, Pace, Site, Stage
-from .packet_tunnels import Host, node_address, server_section
+from .packet_tunnels import Host
 
 SERVERS: list[str] = [f"{cable.lan_address(number)}:17000" for number in range(3)]
 LATE_WORKERS: int = 100
 
 
-def _start_servers(site: Site, hosts: list[Host]) -> dict[str, AdminSocket]:
-    here = site.directory
-    common = [f"tokens: [{{id: fleet, token_file: {make_token(site.programs, here / 'token')}, clients: ['fleet-*']}}]",
-              f"cluster: {{peers: {SERVERS}, secret_file: {make_token(site.programs, here / 'secret')}}}", server_section(here)]
-    admins = {f"c{number}": AdminSocket(here / f"c{number}.sock") for number in range(len(SERVERS))}
-    for (name, admin), host, address in zip(admins.items(), hosts, SERVERS, strict=True):
-        own = [f"name: {name}", f'addr: "{address}"', f"state_dir: {here}/{name}", f"admin: {{socket: {admin.path}}}"]
-        (here / f"{name}.yaml").write_text("\n  ".join(["server:", *own, *common]) + "\n")
-        site.children.start(name, [*host, site.programs / "gotunnel-server", "--config", here / f"{name}.yaml"])
-    wait_until("the servers have node addresses", lambda: all(map(node_address, admins.values())), site.children)
-    return admins
+def _start_servers(network: cable.Network) -> dict[str, AdminSocket]:
+    names = network.names[:len(SERVERS)]
+    network.plan_cluster(names, ["fleet-*"])
+    servers = [network.start(name) for name in names]
+    network.wait("the servers have node addresses", lambda: all(server.node_address() for server in servers))
+    return {server.name: server.admin for server in servers}
 
 
 def _route_sources(hosts: list[Host], fleet: Host) -> None:
@@ -62,7 +57,7 @@ def _join(site: Site, host: Host, admins: dict[str, AdminSocket], numbers: range
     sample()
     site.children.start(f"fleet-{numbers[0]}", [
         *host, site.programs / "gotunnel-chaos", "fleet", "--node-network", "--clients", len(numbers), "--first", numbers[0],
-        *(f"--server={address}" for address in SERVERS), "--token-file", site.directory / "token",
+        *(f"--server={address}" for address in SERVERS), "--token-file", site.directory / "fleet.token",
         "--state", site.directory / "fleet"])
     wait_until("every worker has a link to every server",
                lambda: sum(admin.counter("gotunnel_clients") for admin in admins.values()) >= len(SERVERS) * numbers[-1],
@@ -73,9 +68,10 @@ def _join(site: Site, host: Host, admins: dict[str, AdminSocket], numbers: range
 
 def _run(workers: int, outer: Site, seconds: float) -> dict[str, float]:
     with outer.part() as site:
-        *hosts, fleet = cable.lay_lan(site, len(SERVERS) + 1)
+        network = cable.lay_lan(site, len(SERVERS) + 1)
+        *hosts, fleet = network.hosts
         _route_sources(hosts, fleet)
-        admins = _start_servers(site, hosts)
+        admins = _start_servers(network)
         processes = [site.children.process(name) for name in admins]
         memory = sum(map(anonymous_memory_bytes, processes))
         began = time.monotonic()

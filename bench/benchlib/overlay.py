@@ -16,7 +16,7 @@ from .packet_tunnels import BACKEND_PORT, Host, Tunnel, obstacle, start_gotunnel
 from .routes import start_raw_backend
 
 WIREGUARD: str = "wireguard-go"
-STARTERS: dict[str, Callable[[Site, Sequence[Host]], Tunnel]] = {
+STARTERS: dict[str, Callable[[Site, cable.Network], Tunnel]] = {
     "OpenVPN": start_openvpn, WIREGUARD: start_wireguard, "no offload": partial(start_gotunnel, offload="off"),
     "padded": partial(start_gotunnel, offload="padded"), OURS: start_gotunnel}
 """`padded` writes as gotunnel must on distributions' kernels from 6.17, also where this kernel would take less."""
@@ -50,8 +50,8 @@ def wait_for_pod(site: Site, name: str, source: Host, pod: str) -> None:
 
 def _start_side(outer: Site, name: str) -> Side:
     site = outer.afterwards.enter_context(outer.part())
-    hosts = cable.lay_lan(site, len(PODS))
-    tunnel = STARTERS[name](site, hosts)
+    network = cable.lay_lan(site, len(PODS))
+    hosts, tunnel = network.hosts, STARTERS[name](site, network)
     pods = add_vxlan(site, hosts, tunnel)
     for host in hosts:
         start_raw_backend(site.afterwards.enter_context(site.part()), f"0.0.0.0:{BACKEND_PORT}", host)

@@ -1,15 +1,12 @@
 """Tunnels that carry IP packets between a controller, at the far end of a cable, and its workers."""
 
-import os
 import shutil
 import subprocess
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from tunnelkit import kubeapi
-from tunnelkit.admin import AdminSocket, make_token, output_of
+from tunnelkit.admin import output_of
 from tunnelkit.network import LOOPBACK, make_certificate
 from tunnelkit.processes import cpu_seconds, wait_until
 
@@ -52,47 +49,27 @@ def succeeds(command: list[str]) -> bool:
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
-def server_section(directory: Path) -> str:
+def start_gotunnel(site: Site, network: cable.Network, offload: str = "on") -> Tunnel:
     """Node addresses need no apiserver, so none runs."""
-    kubeconfig = directory / "kubeconfig"
-    kubeconfig.write_text(kubeapi.kubeconfig(1, make_certificate(directory, "api")[0], {"token": "t"}))
-    kubeconfig.chmod(0o600)
-    return f"kubernetes: {{kubeconfig: {kubeconfig}, node_network: true}}"
-
-
-def node_address(admin: AdminSocket) -> str:
-    rows = admin.get_json("/v1/routes") or []
-    return next((row["destination"] for row in rows if (row["kind"], row.get("via")) == ("node_network", "local")), "")
-
-
-def start_gotunnel(site: Site, hosts: Sequence[Host], offload: str = "on") -> Tunnel:
-    here = site.directory
-    token = make_token(site.programs, here / "token")
-    keys = {
-        "client": [f'server_addrs: ["{cable.FAR}:17000"]', f"token_file: {token}", "kubernetes: {node_network: true}",
-                   f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: raw}}]'],
-        "server": [f'addr: "{cable.FAR}:17000"', f"tokens: [{{id: worker, token_file: {token}, clients: [client1, client2]}}]",
-                   server_section(here), f'services: {{raw: {{targets: ["{LOOPBACK}:{BACKEND_PORT}"]}}}}'],
-    }
-    tunnel = Tunnel(site, devices=["gotunnel0"] * len(hosts))
-    for number, host in enumerate(hosts):
-        role = "client" if number else "server"
-        name = f"{role}{number}"
-        admin = AdminSocket(here / f"{name}.sock")
-        lines = [f"{role}:", f"name: {name}", f"state_dir: {here}/{name}", f"admin: {{socket: {admin.path}}}", *keys[role]]
-        (here / f"{name}.yaml").write_text("\n  ".join(lines) + "\n")
-        tunnel.start(name, [*host, "env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}", site.programs / f"gotunnel-{role}",
-                            "--config", here / f"{name}.yaml"])
-        wait_until(f"{name} has its node address", partial(node_address, admin), site.children)
-        tunnel.addresses.append(node_address(admin))
-        tunnel.offload = (admin.get_json("/v1/status") or {}).get("process", {}).get("offload", "")
+    service = f'services: {{raw: {{targets: ["{LOOPBACK}:{BACKEND_PORT}"]}}}}'
+    forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: raw}}]'
+    controller, *workers = network.names
+    network.plan_cluster([controller], workers)
+    tunnel = Tunnel(site, devices=["gotunnel0"] * len(network.names), processes=network.names)
+    for name in network.names:
+        launcher = ["env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}"]
+        machine = network.start(name, "node_network: true", service if name == controller else forward, launcher=launcher)
+        network.wait(f"{name} has its node address", machine.node_address)
+        tunnel.addresses.append(machine.node_address())
+        tunnel.offload = machine.status()["process"].get("offload", "")
     return tunnel
 
 
-def start_wireguard(site: Site, hosts: Sequence[Host]) -> Tunnel:
+def start_wireguard(site: Site, network: cable.Network) -> Tunnel:
     """The devices' names differ, because the control sockets are in one directory."""
+    hosts = network.hosts
     numbers = range(len(hosts))
-    tunnel = Tunnel(site, [f"10.78.0.{number + 1}" for number in numbers], [f"wg{os.getpid()}-{number}" for number in numbers])
+    tunnel = Tunnel(site, [f"10.78.0.{number + 1}" for number in numbers], [f"wg-{name}" for name in network.names])
     keys = [output_of(["wg", "genkey"]) for _ in hosts]
     public = [subprocess.check_output(["wg", "pubkey"], input=key, text=True).strip() for key in keys]
     workers = " ".join(f"peer {public[number]} allowed-ips {tunnel.addresses[number]}/32" for number in numbers[1:])
@@ -108,8 +85,9 @@ def start_wireguard(site: Site, hosts: Sequence[Host]) -> Tunnel:
     return tunnel
 
 
-def start_openvpn(site: Site, hosts: Sequence[Host]) -> Tunnel:
+def start_openvpn(site: Site, network: cable.Network) -> Tunnel:
     """Over TCP, like gotunnel. The server hands out addresses in order."""
+    hosts = network.hosts
     certificate, key = make_certificate(site.directory, "openvpn")
     tunnel = Tunnel(site, [f"10.79.0.{number + 1}" for number in range(len(hosts))], ["tun0"] * len(hosts))
     common = (f"env OPENSSL_CONF=/dev/null openvpn --dev tun0 --ca {certificate} --cert {certificate} --key {key} "

@@ -23,10 +23,10 @@ class Side:
     backend: str
 
 
-def _start_sides(site: Site, lay: Callable[[Site], cable.Cable]) -> dict[str, Side]:
+def _start_sides(site: Site, lay: Callable[[Site], cable.Network]) -> dict[str, Side]:
     ends = lay(site)
     start_raw_backend(site, f"0.0.0.0:{BACKEND_PORT}", ends.far)
-    tunnels = {PACKETS: start_gotunnel(site, (ends.far, ends.near)), WIREGUARD: start_wireguard(site, (ends.far, ends.near))}
+    tunnels = {PACKETS: start_gotunnel(site, ends), WIREGUARD: start_wireguard(site, ends)}
     # Inside both packet tunnels, the sender has the congestion control of a direct connection.
     for tunnel in tunnels.values():
         output_of([*ends.far, "ip", "route", "add", f"{tunnel.addresses[1]}/32", "dev", tunnel.devices[0],
@@ -37,7 +37,7 @@ def _start_sides(site: Site, lay: Callable[[Site], cable.Cable]) -> dict[str, Si
     return sides | {STREAMS: Side(load, f"{LOOPBACK}:{FORWARD_PORT}")}
 
 
-def _stage(name: str, title: str, lay: Callable[[Site], cable.Cable], short: Pace) -> Stage:
+def _stage(name: str, title: str, lay: Callable[[Site], cable.Network], short: Pace) -> Stage:
     def downloads(count: int) -> Measure:
         def run(side: Side, seconds: float) -> dict[str, float]:
             return {f"{name}{count}_mbit": gbit_of(side.load.run("pump", side.backend, "down", count, seconds)) * 1e3}

@@ -31,12 +31,11 @@ class Side:
 
 def _start_sides(site: Site, loss_percent: int) -> dict[str, Side]:
     ends = cable.lay(site, loss_percent, QUEUE_BYTES, ROUND_TRIP_MS, MBIT)
-    hosts = ends.far, ends.near
     start_raw_backend(site, f"0.0.0.0:{BACKEND_PORT}", ends.far)
     site.children.start("backend-call", Load(site.load.program, ends.far).command("echo", f"0.0.0.0:{BACKEND_PORT}"))
     sides = {}
     for number, name in enumerate((WIREGUARD, OURS)):
-        pod, _ = add_vxlan(site, hosts, STARTERS[name](site, hosts), number)
+        pod, _ = add_vxlan(site, ends.hosts, STARTERS[name](site, ends), number)
         wait_for_pod(site, name, ends.near, pod)
         sides[name] = Side(Load(site.load.program, ends.near), f"{pod}:{BACKEND_PORT}")
     return sides

@@ -24,14 +24,15 @@ class BreakableTunnel:
 
 
 def _raise_on(site: Site, slow: bool) -> dict[str, BreakableTunnel]:
-    ends = cable.lay(site, loss_percent=0) if slow else cable.Cable((), ())
+    ends = cable.lay(site, loss_percent=0) if slow else None
+    near, far = (ends.near, ends.far) if ends else ((), ())
     backend, server, relay, control, forward = free_ports(5)
     server_address = f"{cable.FAR if slow else LOOPBACK}:{server}"
-    load = Load(site.load.program, ends.near)
-    start_raw_backend(site, f"{LOOPBACK}:{backend}", ends.far)
+    load = Load(site.load.program, near)
+    start_raw_backend(site, f"{LOOPBACK}:{backend}", far)
     site.children.start("relay", load.command("relay", f"{LOOPBACK}:{relay}", server_address, f"{LOOPBACK}:{control}"))
     start_tunnel(site, server_address, [Forward("raw", backend, forward)], dial_address=f"{LOOPBACK}:{relay}",
-                 server_within=ends.far, client_within=ends.near)
+                 server_within=far, client_within=near)
     return {OURS: BreakableTunnel(load, f"{LOOPBACK}:{forward}", f"{LOOPBACK}:{control}")}
 
 

@@ -49,7 +49,7 @@ def run_stage(stage: Stage, order: Order, site: Site) -> StageResults | None:
             sides = stage.raise_on(part)
             for measure in measures:
                 _run_measure(measure, order.pace(stage), stage.tries, sides, part, results)
-    except (ChildFailed, subprocess.SubprocessError) as problem:
+    except (AssertionError, ChildFailed, subprocess.SubprocessError) as problem:
         results.problems.append(f"{stage.title}: {problem}")
         print(f"\n  {results.problems[-1]}")
     return results

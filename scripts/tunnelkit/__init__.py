@@ -1,1 +1,1 @@
-"""What the demonstration and the benchmarks share: child processes, ports, certificates, and a configured tunnel."""
+"""What the system tests, the benchmarks and the demo share. world.py is the place to begin."""

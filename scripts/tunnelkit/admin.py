@@ -70,13 +70,15 @@ class AdminSocket:
         """Whether the process says that it is ready."""
         return self.get("/readyz")[0] == 200
 
-    def counter(self, name: str) -> float:
-        """The sum of a metric over its labels in the Prometheus text, 0 if it is not there."""
+    def counter(self, name: str, required: bool = False) -> float:
+        """The sum of a metric over its labels in the Prometheus text, 0 if it is not there and not `required`."""
         status, body = self.get("/metrics")
         if status != 200:
             raise ChildFailed(f"GET /metrics on {self.path}: status {status}")
         pattern = re.compile(rf"^{re.escape(name)}(?:\{{[^}}]*\}})? (\S+)$", re.MULTILINE)
-        return sum(float(value) for value in pattern.findall(body.decode()))
+        values = pattern.findall(body.decode())
+        assert values or not required, f"{self.path} has no metric {name}"
+        return sum(map(float, values))
 
 
 class _UnixConnection(http.client.HTTPConnection):

@@ -3,10 +3,11 @@ from pathlib import Path
 
 import pytest
 from tunnelkit.admin import PROGRAMS
+from tunnelkit.commands import run
 
 from support import ROOT, releases
 from support.cluster import MixedCluster
-from support.processes import run, version_of
+from support.processes import version_of
 
 
 @dataclass(frozen=True)

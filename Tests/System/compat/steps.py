@@ -1,11 +1,9 @@
 """Starts the processes of a mixed cluster, and checks that they work together."""
 
 
+from tunnelkit.commands import TIMEOUT, run, wait_for
 from tunnelkit.network import LOOPBACK
-
-from support import TIMEOUT
-from support.processes import run, wait_for
-from support.traffic import Echo
+from tunnelkit.traffic import Echo
 
 # A client dials an address of its own as it is written, so the client that is reached by name needs one that resolves.
 ADDRESSED = "localhost"
@@ -64,7 +62,7 @@ def check_peers_are_healthy(cluster):
     """A server that is sent what it does not know ends the link, and makes a new one: only its counters and its log tell."""
     wait_for_agreement(cluster)
     for member in cluster.members:
-        assert member.admin.counter("gotunnel_protocol_violations_total") == 0, member.name
+        assert member.admin.counter("gotunnel_protocol_violations_total", required=True) == 0, member.name
         assert complaints(cluster.children, member.process) == [], member.name
 
 

@@ -3,12 +3,12 @@
 from contextlib import ExitStack
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import count_packets, transfer_from
+from tunnelkit.world import PORT
 
-from node_network.transfer import Transfer
 from paths.lanes import LINK_PORT, bulk, lane_packets, lanes, wait_for_lane
-from paths.world import PORT, new_world
-from support.hosts import count_packets
-from support.processes import wait_for
+from support.processes import new_world
 
 from .steps import complaints
 
@@ -59,12 +59,12 @@ def test_transfers_directly_and_relayed(versions, dialler, others):
         transfer(world, ("w1", "w2"))
         if others == "new":
             # The same line and load do open a lane between new ends, and what it carries reaches the old worker.
-            with bulk("w1", world.node("w2")), Transfer("w1", world.node("w2"), count=1, size=100) as small:
+            with bulk("w1", world.node("w2")), transfer_from("w1", world.node("w2"), count=1, size=100) as small:
                 wait_for_lane(world, "w2", "c1")
                 small.progress()
         else:
             assert (lanes(world, "w1"), lane_packets(world, "w1")) == (0, 0)
         assert dials() == 0
         for name in kinds:
-            assert world[name].admin.counter("gotunnel_protocol_violations_total") == 0, name
+            assert world[name].admin.counter("gotunnel_protocol_violations_total", required=True) == 0, name
             assert complaints(world.children, name) == [], name

@@ -5,10 +5,9 @@ import re
 from itertools import combinations_with_replacement, product
 
 import pytest
+from tunnelkit.machines import Machine
 from tunnelkit.processes import ChildFailed
-
-from support.machines import Machine
-from support.traffic import Echo
+from tunnelkit.traffic import Echo
 
 from .steps import ADDRESSED, check_address, check_client, check_peers_are_healthy, start_client, start_servers
 

@@ -1,12 +1,11 @@
 """The node network beside a server and a client of a release."""
 
 import pytest
+from tunnelkit.hosts import ask, transfer_from
 
-from node_network.network import LAN, SERVERS, WORKERS
 from node_network.overlay import OFF, ON, check_every_pairing
-from node_network.site import empty_site
-from node_network.transfer import Transfer
-from support.hosts import ask
+from node_network.world import LAN, SERVERS, WORKERS, NodeWorld
+from support.processes import new_world
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
@@ -19,7 +18,7 @@ def test_beside_old_machines(versions):
 def test_an_overlay_in_every_pairing(versions):
     if not versions.has_node_network:
         pytest.skip("this release has no node network")
-    with empty_site(versions.new) as site:
+    with new_world(versions.new, NodeWorld) as site:
         check_every_pairing(site, [ON, {"programs": versions.old}, OFF], "noudpcsum")
 
 
@@ -27,11 +26,11 @@ def test_an_old_server_enforces_allow_from_or_keeps_the_port_closed(versions):
     if not versions.has_node_network:
         pytest.skip("this release has no node network")
     exposure = '{name: app, target: "127.0.0.1:22", remote_port: 20022, allow_from: [192.0.2.4/32]}'
-    with empty_site(versions.new) as site:
+    with new_world(versions.new, NodeWorld) as site:
         for host in SERVERS:
             site.start(host, None, "exposures: {bind: 0.0.0.0}", programs=versions.old if host == "c3" else versions.new)
         site.start("w1", None, "links: 3", f"exposures: [{exposure}]")
-        site.wait("w1 has all its links", lambda: len(site.linked("w1")) == len(SERVERS))
+        site.wait_for_links("w1", len(SERVERS))
         site.wait("c1 admits the range", lambda: ask("n1", LAN["c1"], 20022).startswith("w1 "))
         assert ask("w2", LAN["c1"], 20022) == "ConnectionResetError"
         if versions.is_before_0_4:
@@ -46,7 +45,7 @@ def check_old_machines_carry_packets(versions):
     def programs(host, is_swapped=False):
         return versions.old if (host in ("c3", "w2")) != is_swapped else versions.new
 
-    with empty_site(versions.new) as site:
+    with new_world(versions.new, NodeWorld) as site:
         for host in (*SERVERS, *WORKERS):
             site.start(host, programs=programs(host))
         site.wait_until_whole()
@@ -54,14 +53,14 @@ def check_old_machines_carry_packets(versions):
         settings.write_text("kubernetes: {allow_ports: [9100]}")
         if versions.is_before_0_4:
             with pytest.raises(AssertionError, match="c3 runs a version before 0.4.0"):
-                site.ctl("c1", "settings", "apply", settings)
+                site.must("c1", "settings", "apply", settings)
         else:
-            site.ctl("c1", "settings", "apply", settings)
-            site.wait("the old server has the settings", lambda: "9100" in site.ctl("c3", "settings", "show"))
-        with Transfer("w1", site.address("w2")) as transfer:
+            site.must("c1", "settings", "apply", settings)
+            site.wait("the old server has the settings", lambda: "9100" in site.must("c3", "settings", "show"))
+        with transfer_from("w1", site.node("w2")) as transfer:
             for is_swapped in True, False:
                 for host in (*SERVERS, *WORKERS):
-                    assert site.admin(host).counter("gotunnel_protocol_violations_total") == 0
+                    assert site[host].admin.counter("gotunnel_protocol_violations_total", required=True) == 0
                     site.restart(host, programs=programs(host, is_swapped))
                     transfer.progress()
                 site.wait_until_whole()
@@ -70,7 +69,7 @@ def check_old_machines_carry_packets(versions):
 def check_old_machines_stay_linked(versions):
     # 0.1.0 has no `kubernetes` section, without which a client keeps two links.
     kubernetes, old_links = (None, 2) if versions.is_first_release else ("pod_network: false", 3)
-    with empty_site(versions.new) as site:
+    with new_world(versions.new, NodeWorld) as site:
         for host in ("c3", "w2"):
             site.start(host, kubernetes, programs=versions.old)
         site.start("c1")
@@ -81,12 +80,13 @@ def check_old_machines_stay_linked(versions):
             site.restart("c3", None)
         for host in ("c2", "w1"):
             site.start(host)
-        site.wait("the workers have all their links", lambda: (len(site.linked("w1")), len(site.linked("w2"))) == (3, old_links))
+        site.wait_for_links("w1", 3)
+        site.wait_for_links("w2", old_links)
         site.wait_for_path("w1", "c1")
-        with Transfer("w1", site.address("c1")) as transfer:
+        with transfer_from("w1", site.node("c1")) as transfer:
             for host in ("c2", "c1"):
                 site.restart(host)
                 transfer.progress()
-        assert "c3" in site.linked("w1")
+        assert "c3" in site["w1"].linked()
         for host in ("c3", "w2"):
-            assert site.admin(host).counter("gotunnel_protocol_violations_total") == 0
+            assert site[host].admin.counter("gotunnel_protocol_violations_total", required=True) == 0

@@ -1,14 +1,11 @@
 """A live upgrade from a release, and the downgrade back to it."""
 
-import re
 import time
+from functools import partial
 from pathlib import Path
 
 from tunnelkit.network import LOOPBACK
-from tunnelkit.plan import Forward
-
-from support import ROOT
-from support.traffic import Echo
+from tunnelkit.traffic import Echo, mixed_transfer
 
 from .steps import ADDRESSED, check_address, check_peers_are_healthy, start_client, start_servers, wait_for_agreement
 
@@ -28,33 +25,28 @@ def replace(cluster, name, programs):
 
 
 def test_upgrade_and_back(cluster, versions):
-    """Every process goes from old to new and back, one at a time, while scripts/echo-traffic accounts for every byte."""
+    """Every process goes from old to new and back, one at a time, under verified traffic."""
     cluster.plan.programs = versions.old
-    echo_port = cluster.spare_ports.pop()
-    cluster.plan.services.append(Forward("counted", echo_port, 0))
     start_servers(cluster)
+    service = cluster.service
     # The traffic enters at the first server, so that of the second client is relayed.
-    clients = [cluster.client_plan(f"worker-{number}", cluster.members[number - 1], echo_port, port)
+    clients = [cluster.client_plan(f"worker-{number}", cluster.members[number - 1], service.port, port)
                for number, port in enumerate(cluster.fixed_ports, start=1)]
-    for client in clients:
-        client.forwards.append(Forward("counted", echo_port, cluster.spare_ports.pop()))
-    ports = [*cluster.fixed_ports, *(client.forwards[1].listen_port for client in clients)]
-    through = [word for port in ports for word in ("--through", port)]
-    cluster.children.start("traffic", [ROOT / "scripts" / "echo-traffic", "--echo", echo_port, "--streams", 40, *through])
-    for client in clients:
-        cluster.start_client(client)
-    cluster.wait("traffic flows", lambda: "steady" in cluster.children.log_tail("traffic"))
     # The third server has a stream to take over too.
     echo = Echo("bystander")
-    cluster.start_client(bystander := cluster.client_plan("bystander", cluster.members[2], echo.port))
-    with cluster.service.connect_through(LOOPBACK, bystander.forwards[0].listen_port) as held:
+    bystander = cluster.client_plan("bystander", cluster.members[2], echo.port)
+    for client in *clients, bystander:
+        cluster.start_client(client)
+    ports = [*cluster.fixed_ports, *(client.forwards[0].listen_port for client in clients)]
+    traffic = mixed_transfer([partial(service.dial, LOOPBACK, port) for port in ports], 40)
+    with traffic, service.connect_through(LOOPBACK, bystander.forwards[0].listen_port) as held:
         for member in cluster.members:
             replace(cluster, member.name, versions.new)
         for client in clients:
             replace(cluster, client.name, versions.new)
         # A client of 0.1.0 refuses an OPEN that it reads while it freezes, as if it were draining. So many new connections
         # may be reset, and no others. The first server's counter begins with its own upgrade, before those of the clients.
-        excused = refusals_for_draining(cluster.members[0]) if versions.is_first_release else 0
+        traffic.excused_resets = int(refusals_for_draining(cluster.members[0])) if versions.is_first_release else 0
         # The servers go back while they hold what only new ones know.
         addressed = start_client(cluster, versions, "new", ADDRESSED, cluster.members[1])
         check_address(cluster, cluster.members[0], addressed[1])
@@ -62,10 +54,6 @@ def test_upgrade_and_back(cluster, versions):
             replace(cluster, name, versions.old)
         held.sendall(b"!")
         assert held.recv(1) == b"!", "the stream at the third server is broken"
-    code = cluster.children.stop("traffic")
-    report = cluster.children.log_tail("traffic", 3)
-    resets = re.match(r"lasting .* right, none failed, .*\nnew .* right, (\d+) reset, longest", report)
-    assert code == 0 or (resets and int(resets[1]) <= excused), report
     for plan, target in (bystander, echo), addressed:
         cluster.service.connect_through(LOOPBACK, plan.forwards[0].listen_port).close()
         for member in cluster.members:

@@ -3,9 +3,9 @@
 from pathlib import Path
 
 import pytest
+from tunnelkit.namespaces import private_namespaces
 
 from stored.worker_kinds import CONTROLLERS, DIALLED, EPHEMERAL, WORKERS, WorkerKinds
-from support.namespaces import private_namespaces
 from support.processes import supervised
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -27,7 +27,7 @@ def test_every_kind_joins_and_changes_its_version(versions, first):
         def check():
             world.check_workers()
             for name in (*CONTROLLERS, *WORKERS):
-                assert world[name].admin.counter("gotunnel_protocol_violations_total") == 0, name
+                assert world[name].admin.counter("gotunnel_protocol_violations_total", required=True) == 0, name
 
         assign_programs(is_swapped=False)
         world.set_up()

@@ -3,11 +3,12 @@
 import subprocess
 
 import pytest
+from tunnelkit.commands import wait_for
 from tunnelkit.network import free_ports
+from tunnelkit.traffic import Echo
 
-from support.enrolled import Site
-from support.processes import supervised, temporary_directory, wait_for
-from support.traffic import Echo
+from support.enrolled import LoopbackCluster
+from support.processes import supervised, temporary_directory
 
 from .scenario import start_dashboard
 
@@ -21,7 +22,7 @@ ITEMS = "#attention .state"
 @pytest.fixture(scope="module")
 def site(programs):
     with temporary_directory() as directory, supervised(directory) as children:
-        site, echo = Site(directory, programs, children), Echo("target")
+        site, echo = LoopbackCluster(directory, programs, children), Echo("target")
         for number in (1, 2, 3):
             site.controller(f"controller-{number}")
         exposures = f'exposures: [{{name: ssh, target: "127.0.0.1:{echo.port}"}}]'

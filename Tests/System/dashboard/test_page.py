@@ -8,9 +8,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
+from tunnelkit.commands import wait_for
 from tunnelkit.network import is_listening
 
-from support.processes import temporary_directory, wait_for
+from support.processes import temporary_directory
 
 from .page import REPORT, TIMEOUT_SECONDS
 from .scenario import FLEET, start_dashboard, start_fleet, start_markup_client, start_scenario

@@ -8,11 +8,9 @@ import urllib.request
 from contextlib import contextmanager
 
 import pytest
+from tunnelkit.commands import TIMEOUT, attempt, run, wait_for
 from tunnelkit.network import LOOPBACK, free_ports
-
-from support import TIMEOUT
-from support.processes import attempt, run, wait_for
-from support.traffic import Echo, assert_same_bytes
+from tunnelkit.traffic import Echo, assert_same_bytes
 
 
 @pytest.fixture(scope="module")
@@ -106,7 +104,7 @@ def test_connect_obeys_the_policy_of_the_controller_that_is_asked(site, w1):
     controller = site.bystander(w1)
     with connected(site, controller, "w1", "echo") as process:
         assert process.stdout.read(1) == b"t"
-        policy = site.drop_in(controller, 'clients: {"w*": {exposures: [other]}}')
+        policy = controller.drop_in('clients: {"w*": {exposures: [other]}}')
         site.run(controller, "reload")
         assert process.wait(TIMEOUT) == 69
     assert "is not allowed" in site.refusal(controller, 77, "connect", "w1", "echo")
@@ -117,7 +115,7 @@ def test_connect_obeys_the_policy_of_the_controller_that_is_asked(site, w1):
 
 def test_connect_is_not_offered_on_the_tcp_address(site, w1):
     controller, port = site.bystander(w1), free_ports(1)[0]
-    site.drop_in(controller, f'admin: {{addr: "{LOOPBACK}:{port}"}}', "admin")
+    controller.drop_in(f'admin: {{addr: "{LOOPBACK}:{port}"}}', "admin")
     site.run(controller, "upgrade")
     with pytest.raises(urllib.error.HTTPError) as refusal:
         urllib.request.urlopen(f"http://{LOOPBACK}:{port}/v1/connect", b'{"worker": "w1", "exposure": "echo"}', TIMEOUT)
@@ -227,5 +225,5 @@ def test_join_exposes_and_leave_takes_it_back(site, echo):
     assert "has joined, but the exposure ssh is refused" in refused.stderr
     assert "ssh" not in managed(machine)
     machine.stop()
-    machine.setup_command("leave")
+    machine.ctl("leave")
     assert managed(machine) is None

@@ -2,10 +2,10 @@ import shutil
 
 import pytest
 from tunnelkit.admin import make_token
+from tunnelkit.commands import run, wait_for
 from tunnelkit.network import LOOPBACK, free_ports
 
-from support.enrolled import Site
-from support.processes import run, wait_for
+from support.enrolled import LoopbackCluster
 
 pytestmark = pytest.mark.needs("etcd", "etcdctl")
 
@@ -16,7 +16,7 @@ def test_a_recovery_from_etcd_does_not_bring_a_retired_secret_back(directory, pr
         "etcd", "--data-dir", directory / "etcd", "--listen-client-urls", url, "--advertise-client-urls", url,
         "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"])
     wait_for("etcd answers", lambda: run("etcdctl", "--endpoints", url, "put", "up", "1"))
-    site = Site(directory, programs, children)
+    site = LoopbackCluster(directory, programs, children)
     c1, c2, c3 = site.controller("c1", "--engine", "etcd", "--etcd-endpoints", url), site.controller("c2"), site.controller("c3")
     site.run(c1, "cluster", "remove", "c3")
     children.kill("c3")
@@ -28,7 +28,7 @@ def test_a_recovery_from_etcd_does_not_bring_a_retired_secret_back(directory, pr
         children.kill(controller.name)
         shutil.rmtree(controller.state)
     # c3 has lost its access to etcd, and so holds on to the old secret.
-    site.drop_in(c3, f"cluster: {{etcd: {{endpoints: ['http://{LOOPBACK}:{free_ports(1)[0]}']}}}}")
+    c3.drop_in(f"cluster: {{etcd: {{endpoints: ['http://{LOOPBACK}:{free_ports(1)[0]}']}}}}")
     for controller in c3, c1, c2:
         controller.start()
     for controller in c1, c2:

@@ -4,12 +4,11 @@ import json
 import socket
 
 import pytest
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.network import LOOPBACK
+from tunnelkit.traffic import Echo
 
-from support import TIMEOUT
-from support.enrolled import Site
-from support.processes import wait_for
-from support.traffic import Echo
+from support.enrolled import LoopbackCluster
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +30,7 @@ def apply(site, text, *options):
 
 @pytest.mark.parametrize("commented", ["\n#    - {name: web}", " [\n#    {name: web},\n  ]"], ids=["block", "flow"])
 def test_a_commented_out_list_leaves_the_other_files_alone(site, w1, commented):
-    path = site.drop_in(w1, "exposures: [{name: web, target: '127.0.0.1:80'}]", "web")
+    path = w1.drop_in("exposures: [{name: web, target: '127.0.0.1:80'}]", "web")
     site.run(w1, "reload")
     path.write_text(f"client:\n  server_addrs:\n  exposures:{commented}\n")
     assert site.run(w1, "reload").splitlines() == ["client.exposures: changed, applied", "client.exposures: removed web"]
@@ -55,7 +54,7 @@ def test_settings_apply(site, w1):
 
 
 def test_an_export_keeps_a_backup_that_has_only_settings(directory, programs, children):
-    site = Site(directory, programs, children)
+    site = LoopbackCluster(directory, programs, children)
     backup = site.directory / "backup.json"
     backup.write_text(json.dumps({"workers": [], "settings": "clients: {}"}))
     assert "it holds cluster settings" in site.refusal(site.controller("c1"), 69, "enrolment", "export", backup)
@@ -73,7 +72,7 @@ def test_allow_from_on_every_controller(site, w1, echo):
         return [ask(number) for number in (1, 2, 3)]
 
     def configure(keys):
-        site.drop_in(w1, f"exposures: [{{name: app, target: '{LOOPBACK}:{echo.port}', {keys}}}]", "app")
+        w1.drop_in(f"exposures: [{{name: app, target: '{LOOPBACK}:{echo.port}', {keys}}}]", "app")
         return site.attempt(w1, "reload").stderr
 
     assert "it lists no range" in configure("remote_port: 20444, allow_from: []")

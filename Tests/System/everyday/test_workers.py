@@ -4,9 +4,8 @@ import subprocess
 from datetime import UTC, datetime
 
 import pytest
-
-from support.processes import wait_for
-from support.traffic import Echo
+from tunnelkit.commands import wait_for
+from tunnelkit.traffic import Echo
 
 SIZE = 1 << 20
 

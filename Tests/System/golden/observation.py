@@ -10,8 +10,7 @@ from pathlib import Path
 from tunnelkit.admin import output_of
 from tunnelkit.network import LOOPBACK
 from tunnelkit.plan import Exposure
-
-from support.traffic import Echo
+from tunnelkit.traffic import Echo
 
 SERVER, CLIENT = "controller-1", "worker-1"
 

@@ -5,10 +5,11 @@ from functools import partial
 
 import pytest
 from labkit.lab import CACHE
+from tunnelkit.commands import run
+from tunnelkit.namespaces import private_namespaces
 
 from support import ROOT, logs
-from support.namespaces import private_namespaces
-from support.processes import run, run_script, supervised, temporary_directory
+from support.processes import run_script, supervised, temporary_directory
 from support.readme import Terminal, readme_commands
 
 from .machine import FILES, IMAGE, KERNELS, Guest, start_network
@@ -56,8 +57,8 @@ def files(debs):
 @pytest.fixture(scope="package", params=PAIRS)
 def guests(request, files):
     with temporary_directory() as directory, private_namespaces(), supervised(directory) as children, ExitStack() as stack:
-        start_network(children)
-        guests = {name: Guest(name, kernel, files, children) for name, kernel in PAIRS[request.param].items()}
+        topology = start_network(children)
+        guests = {name: Guest(name, kernel, files, children, topology) for name, kernel in PAIRS[request.param].items()}
         for guest in guests.values():
             stack.callback(guest.hang_up)
             guest.wait_for_boot()

@@ -5,7 +5,8 @@ import shlex
 import time
 from pathlib import Path
 
-from support.processes import attempt, run, wait_for
+from tunnelkit.commands import attempt, run, wait_for
+from tunnelkit.topology import INTERNET, Topology, lan_of
 
 IMAGE = Path(os.environ.get("GOTUNNEL_GUEST_CACHE", "/var/tmp/gotunnel-guest"))
 KERNELS = {"bookworm": "6.1.", "trixie": "6.12.", "trixie-backports": ""}
@@ -23,17 +24,20 @@ def _mac(name):
 
 
 def start_network(children):
-    run("ip", "link", "add", "lan", "up", "address", "52:54:00:00:00:01", "type", "bridge")
-    run("ip", "address", "add", f"{ROUTER}/24", "dev", "lan")
+    topology = Topology()
+    topology.adopt(INTERNET, os.getpid())
+    topology.lan(INTERNET, ROUTER)
     children.start("dhcp", [
         "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--no-ping", "--leasefile-ro",
         "--dhcp-authoritative", f"--dhcp-range={ROUTER},static",
         *(f"--dhcp-host={_mac(name)},{address}" for name, address in ADDRESSES.items())])
+    return topology
 
 
 class Guest:
-    def __init__(self, name, kernel, files, children):
+    def __init__(self, name, kernel, files, children, topology):
         """Powers it on. `files` is the image of a file system."""
+        self.topology = topology
         self.name = name
         self.kernel = kernel
         self.address = ADDRESSES[name]
@@ -42,7 +46,7 @@ class Guest:
         for device in name, f"{name}-control":
             run("ip", "tuntap", "add", device, "mode", "tap")
             run("ip", "link", "set", device, "up")
-        run("ip", "link", "set", name, "master", "lan")
+        run("ip", "link", "set", name, "master", lan_of(ROUTER))
         run("ip", "address", "add", "fe80::1/64", "dev", f"{name}-control", "nodad")
         # norandmaps: qemu caches translated code by its address, and would translate every library again for each process.
         options = "console=ttyS0 quiet mitigations=off norandmaps cryptomgr.notests net.ifnames=0 systemd.ssh_auto=no"

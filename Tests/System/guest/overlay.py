@@ -10,11 +10,8 @@ import random
 import socket
 from dataclasses import dataclass
 
-from node_network.network import configure
-from support import hosts
-from support.processes import run
-
-from .machine import ROUTER
+from tunnelkit import hosts
+from tunnelkit.commands import run
 
 SIZE = 1 << 20
 MTU = 1_500
@@ -27,14 +24,9 @@ _numbers = itertools.count(1)
 class Neighbour:
     """A namespace of this machine on the guests' LAN."""
 
-    def __init__(self, name, address, children):
-        self.name = name
-        self._children = children
-        run("ip", "netns", "add", name)
-        run(*f"ip link add {name} up master lan type veth peer name eth0 netns {name}".split())
-        hosts.run(name, "ip link set lo up")
-        configure(name, "eth0", address, ROUTER)
-        self.launcher = ["nsenter", f"--net=/run/netns/{name}"]
+    def __init__(self, name, address, topology, children):
+        topology.host(name, address)
+        self.name, self.launcher, self._children = name, topology.launcher(name), children
 
     def run(self, script):
         return run(*self.launcher, "bash", "-ec", script)

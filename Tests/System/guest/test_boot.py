@@ -3,8 +3,8 @@
 import re
 
 import pytest
+from tunnelkit.commands import wait_for
 
-from support.processes import wait_for
 from support.readme import readme_commands
 
 from .machine import TIMEOUT

@@ -4,9 +4,9 @@ import json
 import shlex
 
 import pytest
+from tunnelkit.commands import wait_for
 
 from support import logs
-from support.processes import wait_for
 
 from .machine import FILES, TIMEOUT
 

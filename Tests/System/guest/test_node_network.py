@@ -4,11 +4,11 @@ import json
 import re
 
 import pytest
-from tunnelkit import kubeapi
+from tunnelkit import distribution, kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.machines import Machine
 
-from support import distribution
-from support.machines import Machine
-from support.processes import supervised, temporary_directory, wait_for
+from support.processes import supervised, temporary_directory
 
 from . import overlay
 from .machine import ROUTER
@@ -56,7 +56,7 @@ def nodes(guests, terminal):
 def w2(nodes, programs):
     """A worker on this machine's kernel. The guests are ready for its transfers."""
     with temporary_directory() as directory, supervised(directory) as children:
-        w2 = overlay.Neighbour("w2", "203.0.113.22", children)
+        w2 = overlay.Neighbour("w2", "203.0.113.22", nodes["c1"].topology, children)
         machine = Machine(directory / "w2", "client", programs, children, w2.launcher)
         machine.set_up("join", json.loads(nodes["c1"].run("gotunnelctl invite w2 --json"))["invitation"])
         for guest in nodes.values():
@@ -152,7 +152,7 @@ def test_packets_for_a_node_port_are_not_padded(nodes, w2, report):
 
 @pytest.mark.pair("backport")
 def test_no_padding_leaves_a_controller_that_forwards(nodes, w2, children, report):
-    c1, n1 = nodes["c1"], overlay.Neighbour("n1", "203.0.113.31", children)
+    c1, n1 = nodes["c1"], overlay.Neighbour("n1", "203.0.113.31", nodes["c1"].topology, children)
     n1.run(f"ip address add {ORDINARY}/32 dev eth0; ip route add 198.19.0.0/16 via {c1.address}")
     # Virtual devices would pass pending checksums on, and nobody would verify them.
     c1.run(f"sysctl -w net.ipv4.ip_forward=1; ip route add {ORDINARY} dev eth0; ethtool -K eth0 tx off")

@@ -5,15 +5,16 @@ import ipaddress
 import os
 import socket
 import struct
+import threading
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
 from labkit import probes
-from labkit.lab import LabError, get, host_path
+from labkit.lab import TIMEOUT, LabError, get, host_path
 from labkit.probes import Probe
-
-from support.namespaces import network_namespace
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.traffic import Transfer, echo
 
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 PORT = 7000
@@ -139,3 +140,14 @@ def time_query(source, timeout):
     address = resolve(UDP, source, "kubernetes.default.svc.cluster.local", timeout)
     assert address == "10.96.0.1", f"{source.name} was told that the apiserver is at {address}"
     return time.monotonic() - started
+
+
+def transfer(one, other):
+    """Between two pods, on four connections."""
+    def dial():
+        # Only one listener can have the port, and the connection outlives it.
+        with connection(one, other, (other.address, PORT), TIMEOUT) as (caller, called):
+            threading.Thread(target=echo, args=(called.dup(),), daemon=True).start()
+            return caller.dup()
+
+    return Transfer([dial], 4, [4_096])

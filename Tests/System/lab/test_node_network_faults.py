@@ -13,7 +13,6 @@ from .faults import server_down, silent_cut
 from .health import read_log, wait_until_settled
 from .labs import CALICO, FLANNEL, QUICK, Stage
 from .stream import follow
-from .transfer import transfer
 
 pytestmark = [pytest.mark.labs(CALICO, FLANNEL), pytest.mark.stage(Stage.DISRUPTIVE)]
 
@@ -34,7 +33,7 @@ def _shown(pauses):
 def test_transfer_survives_the_loss_of_each_controller(lab, peer, fault, report):
     """It must go on while the fault lasts, so only the other servers can bring the recovery."""
     pauses = {}
-    with transfer(podnet.pod("w1"), podnet.pod(peer)) as running:
+    with podnet.transfer(podnet.pod("w1"), podnet.pod(peer)) as running:
         for victim in lab.controllers:
             pauses[victim] = running.pause_during(fault(victim))
             wait_until_settled(lab)
@@ -44,7 +43,7 @@ def test_transfer_survives_the_loss_of_each_controller(lab, peer, fault, report)
 def test_controller_whose_server_is_down_reaches_the_workers(lab, report):
     pauses = {}
     for victim in lab.controllers:
-        with transfer(podnet.pod(victim), podnet.pod("w1")) as running:
+        with podnet.transfer(podnet.pod(victim), podnet.pod("w1")) as running:
             pauses[victim] = running.pause_during(_down_but_reading_logs(victim))
             wait_until_settled(lab)
     report(_shown(pauses))

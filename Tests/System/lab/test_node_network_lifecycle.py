@@ -11,7 +11,6 @@ from . import node_network, podnet, workloads
 from .faults import silent_cut
 from .health import wait_until_settled
 from .labs import CALICO, FLANNEL, QUICK, Stage
-from .transfer import transfer
 
 pytestmark = pytest.mark.labs(CALICO, FLANNEL)
 
@@ -35,7 +34,7 @@ def _upgrade(host):
 @pytest.mark.parametrize("change", [_restart, _upgrade], ids=["restart", "upgrade"])
 def test_transfer_survives_a_new_daemon(lab, change, report):
     wait_until_settled(lab)
-    with transfer(podnet.pod("w1"), podnet.pod("c1")) as running:
+    with podnet.transfer(podnet.pod("w1"), podnet.pod("c1")) as running:
         for host in ("w1", "c1"):
             # A new device would take the CNI's VXLAN device with it.
             index = node_network.device(host)["ifindex"]

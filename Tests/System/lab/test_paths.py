@@ -11,7 +11,6 @@ from . import node_network, podnet, workloads
 from .faults import silent_cut
 from .health import read_log
 from .labs import PATHS
-from .transfer import transfer
 
 pytestmark = pytest.mark.labs(PATHS)
 
@@ -41,5 +40,5 @@ def test_a_restart_of_the_dialled_worker_keeps_its_session():
 
 def test_neighbours_go_on_without_their_uplink(report):
     assert {"destination": "w3", "kind": "path", "via": "direct", "state": "ok"} in tunnel.query("w1", "routes")
-    with transfer(podnet.pod("w1"), podnet.pod("w3")) as running:
+    with podnet.transfer(podnet.pod("w1"), podnet.pod("w3")) as running:
         report(f"longest pause {running.pause_during(silent_cut('nat1')):.2f} s")

@@ -4,9 +4,8 @@ import json
 import shutil
 
 import pytest
-
-from support.hosts import run
-from support.processes import wait_for
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
 
 pytestmark = pytest.mark.root
 SERVERS = ("c1", "c2", "c3")
@@ -150,5 +149,5 @@ def test_an_import_brings_direct_links_and_new_tokens_back(world):
     world.must("c1", "enrolment", "import", file)
     assert c1.ctl("settings", "show")["direct_links_by_default"]
     world.wait_for_links("w2", 1)
-    assert world["w2"].setup_command("join", c1.invite("w2", "--replace"), "--yes")["changed"]
+    assert world["w2"].ctl("join", c1.invite("w2", "--replace"), "--yes")["changed"]
     world.wait_until_direct("w1", "w2")

@@ -4,12 +4,12 @@ from contextlib import ExitStack
 from functools import partial
 
 import pytest
-from tunnelkit import kubeapi
+from tunnelkit import distribution, kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.namespaces import private_namespaces
+from tunnelkit.topology import Topology
 
-from remote.fleet import ctl
-from support import distribution
-from support.processes import run, wait_for
-from support.sandbox import systemd_sandbox
+from support.sandbox import installed_machine
 
 pytestmark = [pytest.mark.root, pytest.mark.long, pytest.mark.needs("socat", "ping")]
 CONTROLLERS = {"c1": "10.0.0.11", "c2": "10.0.0.12", "c3": "10.0.0.13"}
@@ -18,23 +18,12 @@ OPTIONS = {"ephemeral": ["--ephemeral", "1h"], "dialled": ["--dial", "10.0.0.23"
 
 
 class Lab:
-    def __init__(self, stack, debs, directory):
-        self.debs, self.directory, self.boots = debs, directory, 0
-        self.switch = stack.enter_context(systemd_sandbox())
-        self.switch.run("ip", "link", "add", "lan", "up", "type", "bridge")
+    def __init__(self, debs, directory):
+        self.debs, self.directory, self.topology = debs, directory, Topology()
 
     def boot(self, stack, name):
-        machine = stack.enter_context(systemd_sandbox("--writable", "--bind", self.debs))
-        self.boots += 1
-        with self.switch.network():
-            run("ip", "link", "add", f"port{self.boots}", "up", "master", "lan", "type", "veth", "peer", "eth0", "address",
-                f"02:00:00:00:00:{(CONTROLLERS | WORKERS)[name][-2:]}", "netns", machine.init)
-        machine.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)
-        machine.run("sh", "-ec", f"""
-            hostname {name}; ip address add {(CONTROLLERS | WORKERS)[name]}/24 dev eth0; ip link set eth0 up
-            test -e /dev/net/tun || {{ mkdir -p /dev/net; mknod -m 666 /dev/net/tun c 10 200; }}
-            dpkg --force-unsafe-io --install {self.debs}/gotunnel-common_*.deb \
-                {self.debs}/gotunnel-{"server" if name in CONTROLLERS else "client"}_*.deb""", timeout=300)
+        role = "server" if name in CONTROLLERS else "client"
+        machine = stack.enter_context(installed_machine(self.topology, self.debs, name, (CONTROLLERS | WORKERS)[name], role))
         if name in CONTROLLERS:
             nodes = [distribution.controller_node(*item) for item in CONTROLLERS.items()]
             with machine.network():
@@ -45,22 +34,22 @@ class Lab:
     def add_controllers(self, stack, c1):
         added = {name: self.boot(stack, name) for name in ("c2", "c3")}
         for name, machine in added.items():
-            ctl(machine, "join", ctl(c1, "invite", "--controller")["invitation"], "--advertise", CONTROLLERS[name], "--yes")
+            machine.ctl("join", c1.ctl("invite", "--controller")["invitation"], "--advertise", CONTROLLERS[name], "--yes")
         return added
 
 
 def view(controller):
     """What must be the same after the restore."""
     return {
-        "cluster": ctl(controller, "status")["cluster"], "enrolled": ctl(controller, "enrolment", "list")["workers"],
-        "workers": {row["name"]: (row["state"], row.get("node_address")) for row in ctl(controller, "workers")},
-        "ports": {row["client"]: row["port"] for row in ctl(controller, "exposures") if row["port"]},
+        "cluster": controller.ctl("status")["cluster"], "enrolled": controller.ctl("enrolment", "list")["workers"],
+        "workers": {row["name"]: (row["state"], row.get("node_address")) for row in controller.ctl("workers")},
+        "ports": {row["client"]: row["port"] for row in controller.ctl("exposures") if row["port"]},
         "settings": controller.run("gotunnelctl", "settings", "show")}
 
 
 def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
-    with ExitStack() as stack:
-        lab = Lab(stack, debs, directory)
+    with private_namespaces(), ExitStack() as stack:
+        lab = Lab(debs, directory)
         workers = {name: lab.boot(stack, name) for name in WORKERS}
 
         def is_direct():
@@ -73,10 +62,10 @@ def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
                    "gotunnelctl init --kubeconfig /run/admin.yaml --advertise 10.0.0.11 --yes", timeout=120)
             old = lab.add_controllers(disks, c1) | {"c1": c1}
             for name, machine in workers.items():
-                ctl(machine, "join", ctl(c1, "invite", name, *OPTIONS.get(name, []))["invitation"], "--yes")
+                machine.ctl("join", c1.ctl("invite", name, *OPTIONS.get(name, []))["invitation"], "--yes")
             for name, port in ("plain", 0), ("dialled", 20500):
                 workers[name].run("systemd-run", "socat", "TCP-LISTEN:80,fork,reuseaddr", "EXEC:hostname")
-                ctl(workers[name], "expose", 80, "--port", port)
+                workers[name].ctl("expose", 80, "--port", port)
             wait_for("c1 knows both ports", lambda: len(view(c1)["ports"]) == 2)
             wait_for("the neighbours link directly", is_direct)
             before, backup = view(c1), c1.run("gotunnelctl", "backup", "-")
@@ -95,6 +84,6 @@ def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
             for name, port in before["ports"].items():
                 ask = partial(controller.run, "socat", "-u", f"TCP:127.0.0.1:{port}", "-")
                 assert wait_for(f"port {port} answers", ask) == f"{name}\n"
-        assert ctl(c1, "status")["voters"] == list(CONTROLLERS)
+        assert c1.ctl("status")["voters"] == list(CONTROLLERS)
         wait_for("the servers confirm the direct link", is_direct)
-        assert ctl(workers["plain"], "join", ctl(c1, "invite", "plain", "--replace")["invitation"], "--yes")["changed"]
+        assert workers["plain"].ctl("join", c1.ctl("invite", "plain", "--replace")["invitation"], "--yes")["changed"]

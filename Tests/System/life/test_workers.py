@@ -1,10 +1,10 @@
 """What workers keep through new tokens, new controllers and outages."""
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
 
-from node_network.test_diagnosis import doctor
-from support.hosts import run
-from support.processes import wait_for
+from support.doctor import doctor
 
 pytestmark = pytest.mark.root
 
@@ -32,7 +32,7 @@ def test_one_invitation_gives_every_kind_a_new_token_and_nothing_else(world):
 
     before, invitation = snapshot(), c1.invite("*", "--replace", "--uses", 10)
     for name in "d1", "n1", "e1":
-        assert world[name].setup_command("join", invitation, "--name", name, "--yes")["changed"]
+        assert world[name].ctl("join", invitation, "--name", name, "--yes")["changed"]
         world.wait_for_links(name, 1)
     assert snapshot() == before
 
@@ -91,7 +91,7 @@ def test_two_daemons_do_not_compete_for_a_port(world):
     world.init("c1")
     c1, p1, w1 = world["c1"], world.machine("p1", "server"), world.machine("w1", "client")
     p1.set_up("init", "--advertise", "203.0.113.12")
-    w1.setup_command("join", p1.invite("other", "--dial", "198.51.100.7"), "--name", "other", "--instance", "other")
+    w1.ctl("join", p1.invite("other", "--dial", "198.51.100.7"), "--name", "other", "--instance", "other")
     # Neither daemon runs, so no bind would fail.
     second = world.type("w1", "join", c1.invite("third", "--dial", "198.51.100.7:443"), "--name", "third", "--listen", ":17100")
     assert "gotunnel-client@other on this machine uses that port" in second.stderr

@@ -7,11 +7,12 @@ from itertools import filterfalse
 import pytest
 from tunnelkit import kubeapi
 from tunnelkit.cluster import Cluster, ClusterPlan
+from tunnelkit.commands import wait_for
 from tunnelkit.network import LOOPBACK, free_ports, free_range, make_certificate
 from tunnelkit.plan import CLIENT_NAME, ClientPlan, Forward
 from tunnelkit.processes import wait_until
 
-from support.processes import supervised, temporary_directory, wait_for
+from support.processes import supervised, temporary_directory
 
 from .prometheus import TIMEOUT, Prometheus
 from .queries import dashboard_queries, is_about_node_network, rule_selectors
@@ -40,7 +41,7 @@ def start_cluster(directory, children, programs, ports):
 
 
 @dataclass
-class Site:
+class ScrapedCluster:
     cluster: Cluster
     forward: Forward
     prometheus: Prometheus
@@ -70,7 +71,7 @@ def site(programs):
         prometheus = Prometheus(directory, children, port, admins)
         wait_until("every daemon was scraped repeatedly",
                    lambda: len(prometheus.query("sum_over_time(up[1m]) > 5")) == len(admins), children, TIMEOUT, pause=0.1)
-        yield Site(cluster, forward, prometheus)
+        yield ScrapedCluster(cluster, forward, prometheus)
 
 
 def test_healthy_cluster_has_no_alert(site):

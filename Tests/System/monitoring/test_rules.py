@@ -3,9 +3,9 @@
 import re
 
 import pytest
+from tunnelkit.commands import run
 
 from support import ROOT
-from support.processes import run
 
 MONITORING = ROOT / "monitoring"
 ALERTS = re.findall(r"alert: (\w+)", (MONITORING / "alerts.yaml").read_text())

@@ -2,12 +2,11 @@ import os
 import shutil
 
 import pytest
+from tunnelkit.commands import run
+from tunnelkit.namespaces import private_namespaces
 from tunnelkit.network import LOOPBACK
 
-from support.namespaces import private_namespaces
-from support.processes import run
-
-from .site import FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, WEBSITE, WORKER, Site
+from .fronts import FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, WEBSITE, WORKER, Fronts
 
 
 @pytest.fixture
@@ -27,7 +26,7 @@ def network(monkeypatch):
 @pytest.fixture
 def site(network, directory, programs, children):
     """In the test's mount namespace, the front's name resolves, and its certificate is the system's only CA."""
-    site = Site(directory, programs, children)
+    site = Fronts(directory, programs, children)
     names = f"{FRONT_NAME} other.example.org a.wild.example.org a.b.wild.example.org"
     (directory / "hosts").write_text(f"{LOOPBACK} localhost\n{FRONT} {names}\n")
     run("mount", "--bind", directory / "hosts", "/etc/hosts")

@@ -6,10 +6,9 @@ from contextlib import ExitStack, suppress
 from functools import reduce
 
 import pytest
+from tunnelkit.commands import TIMEOUT
 
-from support import TIMEOUT
-
-from .site import FRONT, FRONT_NAME, SERVERS, WEBSITE, WORKER, example
+from .fronts import FRONT, FRONT_NAME, SERVERS, WEBSITE, WORKER, example
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("haproxy", "openssl", "ip")]
 

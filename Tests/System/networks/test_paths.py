@@ -5,10 +5,9 @@ import time
 
 import pytest
 from tunnelkit.admin import output_of
+from tunnelkit.commands import run
 
-from support.processes import run
-
-from .site import CLIENT, SERVERS, example
+from .fronts import CLIENT, SERVERS, example
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "openssl", "ip")]
 

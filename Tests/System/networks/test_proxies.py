@@ -9,10 +9,9 @@ import time
 
 import pytest
 from tunnelkit.admin import AdminSocket
+from tunnelkit.commands import TIMEOUT
 
-from support import TIMEOUT
-
-from .site import CLIENT, FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, URL, assert_source, example
+from .fronts import CLIENT, FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, URL, assert_source, example
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("tinyproxy", "microsocks", "nginx", "openssl", "ip")]
 
@@ -62,15 +61,15 @@ def test_configured_proxy(site, url):
     start_proxy(site, url)
     site.start_client(keys, NO_PROXY="*")
     assert_source(site, FRONT)
-    with site.traffic() as progress:
+    with site.traffic() as transfer:
         # The proxy's port refuses connections for a while, which must not be taken for the end of the server.
         site.children.kill("proxy")
         site.wait_for_log(CLIENT, "connection refused")
         time.sleep(1)
         start_proxy(site, url)
-        progress()
+        transfer.progress()
         ctl(site, "upgrade", "--socket", site.admin(CLIENT).path)
-    report = ctl(site, "doctor", "--config", site.directory / f"{CLIENT}.yaml", code=None)
+    report = ctl(site, "doctor", "--config", site.machine(CLIENT).configuration, code=None)
     assert "left to the proxy" in report
     assert "full-sized packets pass" in report
     stop_client(site)
@@ -83,7 +82,7 @@ def test_wrong_password_is_corrected_by_a_reload(site, url):
     site.start_client(client(SERVER, f"proxy: {url.replace(PASSWORD, PASSWORD + '2')}"))
     site.wait_for_log(CLIENT, "check the user name and password")
     assert not site.admin(CLIENT).is_ready(), "a configured proxy was bypassed"
-    configuration = site.directory / f"{CLIENT}.yaml"
+    configuration = site.machine(CLIENT).configuration
     configuration.write_text(configuration.read_text().replace(PASSWORD + "2", PASSWORD))
     assert "client.proxy" in ctl(site, "reload", "--socket", site.admin(CLIENT).path), "the reload does not name the key"
     assert_source(site, FRONT)

@@ -1,11 +1,10 @@
 """`join`, `doctor`, `readdress` and `leave` reach the servers by the same way as the daemon."""
 
 import pytest
+from tunnelkit.commands import attempt, run
+from tunnelkit.machines import Machine
 
-from support.machines import Machine
-from support.processes import attempt, run
-
-from .site import FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, URL, WEBSITE, example
+from .fronts import FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, URL, WEBSITE, example
 from .test_squid import PASSWORD, SERVER, start_squid
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("squid", "nginx", "nft", "openssl", "ip")]
@@ -35,8 +34,8 @@ class Enrolment:
         self.w1.set_up("join", self.invitation, *options)
         run(self.site.programs / "gotunnelctl", "doctor", "--config", self.w1.configuration, timeout=120)
         self.w1.stop()
-        self.w1.setup_command("readdress", "--server", self.address)
-        self.w1.setup_command("leave", "--yes")
+        self.w1.ctl("readdress", "--server", self.address)
+        self.w1.ctl("leave", "--yes")
         assert self.c1.ctl("enrolment", "list")["workers"] == [], "leave did not reach the server"
 
 

@@ -7,12 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
+from tunnelkit.commands import TIMEOUT, run
 from tunnelkit.network import LOOPBACK
 
-from support import TIMEOUT
-from support.processes import run
-
-from .site import CLIENT, FORWARD_PORT, FRONT, SERVERS, URL, dialling, example
+from .fronts import CLIENT, FORWARD_PORT, FRONT, SERVERS, URL, dialling, example
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("squid", "nginx", "openssl", "ip", "tc")]
 

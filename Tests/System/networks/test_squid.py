@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from .site import CLIENT, FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, URL, assert_refusal, assert_source, dialling, example
+from .fronts import CLIENT, FRONT, FRONT_INSIDE, FRONT_NAME, SERVERS, URL, assert_refusal, assert_source, dialling, example
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("squid", "nginx", "openssl", "ip")]
 
@@ -59,7 +59,7 @@ def test_refused_password_waits_for_a_reload(site):
     # Unchanged, as when the account has been unlocked.
     site.ctl("reload", "--socket", site.admin(CLIENT).path)
     site.wait("the password is tried again", lambda: ATTEMPTS.read_text().split() == ["old", "old"])
-    configuration = site.directory / f"{CLIENT}.yaml"
+    configuration = site.machine(CLIENT).configuration
     configuration.write_text(configuration.read_text().replace(":old@", f":{PASSWORD}@"))
     site.ctl("reload", "--socket", site.admin(CLIENT).path)
     assert_source(site, FRONT)
@@ -81,7 +81,7 @@ def test_https_proxy(site, address):
                    HTTPS_PROXY=proxy.replace(FRONT_NAME, "other.example.org"))
     assert not ATTEMPTS.read_text(), "the password went to a proxy that was not verified"
     site.start_client(proxied(address, proxy))
-    with site.traffic() as progress:
+    with site.traffic() as transfer:
         assert_source(site, FRONT)
         site.ctl("upgrade", "--socket", site.admin(CLIENT).path)
-        progress()
+        transfer.progress()

@@ -4,10 +4,9 @@ import re
 import ssl
 
 import pytest
+from tunnelkit.commands import TIMEOUT
 
-from support import TIMEOUT
-
-from .site import (
+from .fronts import (
     CLIENT,
     FRONT,
     FRONT_INSIDE,
@@ -30,11 +29,11 @@ def test_balancer_is_restarted_under_traffic(site):
     site.start_client(example("balancer client"))
     site.wait("the client has links to two servers",
               lambda: sum(site.get(name, "/v1/status")["sessions"]["linked"] for name in SERVERS) == 2)
-    with site.traffic() as progress:
+    with site.traffic() as transfer:
         # A new HAProxy starts its round robin again. In this order, the first resume reaches a server without a session.
         site.children.kill("haproxy")
         site.start_haproxy(re.sub(r"(?s)( +server c1 .*)( {4}server c3 .*\n)", r"\2\1", example("balancer")), 17443)
-        progress()
+        transfer.progress()
 
 
 def test_sni_router(site):
@@ -72,7 +71,7 @@ def test_proxy_protocol_needs_a_listed_front(site):
     site.start_client(dialling(f"{FRONT_NAME}:17443"))
     site.wait_for_log("c1", "not in server.proxy_protocol_from")
     assert not site.admin(CLIENT).is_ready(), "the client has a link"
-    configuration = site.directory / "c1.yaml"
+    configuration = site.machine("c1").configuration
     configuration.write_text(configuration.read_text().replace("server:\n", example("proxy protocol server")))
     site.ctl("reload", "--socket", site.admin("c1").path)
     assert_source(site, WORKER)

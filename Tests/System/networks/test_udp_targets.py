@@ -8,11 +8,10 @@ from pathlib import Path
 
 import pytest
 from tunnelkit.admin import output_of
+from tunnelkit.commands import TIMEOUT
 from tunnelkit.network import LOOPBACK
 
-from support import TIMEOUT
-
-from .site import CLIENT, SERVERS, dialling
+from .fronts import CLIENT, SERVERS, dialling
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("openssl", "ip", "ss")]
 

@@ -1,15 +1,16 @@
 """A worker with a fixed line and LTE, each with a routing table of its own, as multi-WAN routers set them up."""
 
+import os
 import time
 
 import pytest
+from tunnelkit.commands import run
+from tunnelkit.namespaces import network_namespace
 from tunnelkit.network import LOOPBACK
+from tunnelkit.topology import Topology
+from tunnelkit.traffic import Echo
 
-from support.namespaces import network_namespace
-from support.processes import run
-from support.traffic import Echo
-
-from .site import CLIENT, SERVERS, assert_source, dialling, example
+from .fronts import CLIENT, SERVERS, assert_source, dialling, example
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "openssl", "ip")]
 
@@ -25,16 +26,13 @@ def ip(command):
 @pytest.fixture
 def uplinks(site):
     """Moves the server to a namespace beyond both uplinks. The line is the default route."""
-    ip("netns add far")
+    topology = Topology()
+    topology.adopt("worker", os.getpid())
     ip(f"address del {SERVERS['c1']}/32 dev lo")
     run("ip", "route", "flush", "table", "local", f"{SERVERS['c1']}/32")
-    ip("-n far link set lo up")
-    ip(f"-n far address add {SERVERS['c1']}/32 dev lo")
+    run(*topology.launcher("far"), "ip", "address", "add", f"{SERVERS['c1']}/32", "dev", "lo")
     for metric, (name, address) in enumerate([("eth0", LINE), ("wwan0", LTE)], start=10):
-        ip(f"link add {name} up type veth peer name {name} netns far")
-        ip(f"address add {address}/24 dev {name}")
-        ip(f"-n far address add {GATEWAYS[name]}/24 dev {name}")
-        ip(f"-n far link set {name} up")
+        topology.cable(name, worker=address, far=GATEWAYS[name])
         ip(f"route add default via {GATEWAYS[name]} metric {metric}")
     ip(f"rule add from {LTE} table 20")
     ip(f"route add default via {GATEWAYS['wwan0']} table 20")
@@ -49,17 +47,17 @@ def wait_for_source(site, address):
 
 def test_link_returns_from_lte_once_the_line_works(site, uplinks):
     site.start_client(SERVER)
-    with site.traffic() as progress:
+    with site.traffic() as transfer:
         assert_source(site, LINE)
         run("nft", "table ip line { chain input { type filter hook input priority 0; iifname eth0 drop; }; }")
         ip(f"route del default via {GATEWAYS['eth0']}")
         wait_for_source(site, LTE)
-        progress()
+        transfer.progress()
         losses = site.log(CLIENT).count("link lost")
         ip(f"route add default via {GATEWAYS['eth0']} metric 10")
         site.wait_for_log(CLIENT, "the route to the server has changed")
         time.sleep(8)
-        progress()
+        transfer.progress()
         assert_source(site, LTE)
         run("nft", "delete table ip line")
         wait_for_source(site, LINE)
@@ -74,7 +72,7 @@ def test_chosen_uplink(site, uplinks, key):
         assert_source(site, LTE)
         time.sleep(6)
         assert "has changed" not in site.log(CLIENT)
-        configuration = site.directory / f"{CLIENT}.yaml"
+        configuration = site.machine(CLIENT).configuration
         configuration.write_text(configuration.read_text().replace(key, ""))
         site.ctl("reload", "--socket", site.admin(CLIENT).path)
         wait_for_source(site, LINE)

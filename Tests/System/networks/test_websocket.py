@@ -7,10 +7,9 @@ import subprocess
 
 import pytest
 from tunnelkit.admin import AdminSocket
+from tunnelkit.commands import TIMEOUT
 
-from support import TIMEOUT
-
-from .site import (
+from .fronts import (
     CLIENT,
     FRONT,
     FRONT_INSIDE,
@@ -32,15 +31,15 @@ def test_streams_survive_restarts_and_upgrades(site):
     site.start_servers(example("websocket server"))
     site.start_nginx(example("websocket"))
     site.start_client(example("websocket client"))
-    with site.traffic() as progress:
+    with site.traffic() as transfer:
         assert_source(site, WORKER)
         site.children.kill("nginx")
         site.wait_for_log(CLIENT, "link lost")
         site.start_nginx(example("websocket"))
-        progress()
+        transfer.progress()
         for name in ("c1", CLIENT):
             site.ctl("upgrade", "--socket", site.admin(name).path)
-            progress()
+            transfer.progress()
     # Enough names for every event loop, so that links have to move between loops.
     site.children.stop(CLIENT)
     for name in ("a", "b", "c", "d"):
@@ -53,10 +52,10 @@ def test_link_is_forwarded_to_its_session(site):
     site.start_servers(example("websocket server"), count=2)
     site.start_nginx(example("websocket"))
     site.start_client(example("websocket client") + "  links: 1\n")
-    with site.traffic() as progress:
+    with site.traffic() as transfer:
         site.children.kill("nginx")
         site.start_nginx(example("websocket").replace(SERVERS["c1"], SERVERS["c2"]))
-        progress()
+        transfer.progress()
         assert_source(site, WORKER)
 
 

@@ -1,9 +1,8 @@
 import pytest
+from tunnelkit.commands import run
 from tunnelkit.network import LOOPBACK, make_certificate
 
-from support.processes import run
-
-from .site import installed_site
+from .installation import installed_site
 
 
 @pytest.fixture(scope="package")

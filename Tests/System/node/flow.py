@@ -5,8 +5,7 @@ import select
 import socket
 
 from tunnelkit.network import LOOPBACK
-
-from support.traffic import Echo, assert_same_bytes
+from tunnelkit.traffic import Echo, assert_same_bytes, read
 
 NAME_LENGTH = 10
 
@@ -25,7 +24,7 @@ class Flow:
     def __init__(self, connection, label):
         self.connection = connection
         self.label = label
-        self.peer = self._read(NAME_LENGTH).decode().strip()
+        self.peer = read(self.connection, NAME_LENGTH).decode().strip()
         self._unread = bytearray()
 
     def assert_reaches(self, peer):
@@ -51,11 +50,5 @@ class Flow:
             raise
 
     def _read_back(self):
-        assert_same_bytes(self._read(len(self._unread)), self._unread, self.label)
+        assert_same_bytes(read(self.connection, len(self._unread)), self._unread, self.label)
         self._unread.clear()
-
-    def _read(self, count):
-        data = bytearray()
-        while len(data) < count and (piece := self.connection.recv(count - len(data))):
-            data += piece
-        return data

@@ -6,13 +6,13 @@ import subprocess
 from contextlib import contextmanager
 
 import pytest
+from tunnelkit.commands import wait_for
 from tunnelkit.kubeapi import NODES, FakeAPI
 from tunnelkit.network import LOOPBACK
 
 from support import ROOT
-from support.processes import wait_for
 
-from .site import APISERVER, GOTUNNELCTL, installed_site
+from .installation import APISERVER, GOTUNNELCTL, installed_site
 
 pytestmark = pytest.mark.root
 

@@ -8,14 +8,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.kubeapi import request_egress
 from tunnelkit.network import LOOPBACK
+from tunnelkit.traffic import assert_same_bytes
 
-from support import TIMEOUT
-from support.processes import wait_for
-from support.traffic import assert_same_bytes
-
-from .site import CONTROLLER, EGRESS_PORT, POD
+from .installation import CONTROLLER, EGRESS_PORT, POD
 
 pytestmark = pytest.mark.root
 

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from .flow import Flow
-from .site import GOTUNNELCTL
+from .installation import GOTUNNELCTL
 
 pytestmark = pytest.mark.root
 

@@ -1,12 +1,12 @@
 """The worker's connections to the apiserver's addresses go through the tunnel, and no others do."""
 
 import pytest
+from tunnelkit.commands import wait_for
 from tunnelkit.kubeapi import SLICES, endpoint_slice
-
-from support.processes import wait_for
+from tunnelkit.topology import lan_of
 
 from .flow import start_echo
-from .site import APISERVER, APISERVER_V6, CLUSTER_IP, CONTROL_PLANE_ENDPOINT, SECOND_APISERVER
+from .installation import APISERVER, APISERVER_V6, CLUSTER_IP, CONTROL_PLANE_ENDPOINT, POD, SECOND_APISERVER
 
 pytestmark = pytest.mark.root
 
@@ -101,7 +101,7 @@ def test_wg_quicks_filter_drops_no_reply(site):
 def test_egress_policy_sees_the_real_destination(site):
     site.on_worker("nft add table ip egress ; add chain ip egress in { type filter hook input priority 0 ; }")
     try:
-        site.on_worker(f"nft add rule ip egress in iifname pod ip daddr != {APISERVER} reject")
+        site.on_worker(f"nft add rule ip egress in iifname {lan_of(POD)} ip daddr != {APISERVER} reject")
         site.dial(APISERVER, source="pod").assert_reaches("apiserver")
     finally:
         site.on_worker("nft delete table ip egress")

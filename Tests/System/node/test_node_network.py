@@ -5,13 +5,13 @@ import socket
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.kubeapi import NODES
 
-from support import ROOT, TIMEOUT
-from support.processes import wait_for
+from support import ROOT
 
 from .flow import Flow, start_echo
-from .site import APISERVER, installed_site
+from .installation import APISERVER, installed_site
 
 pytestmark = pytest.mark.root
 

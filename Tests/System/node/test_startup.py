@@ -3,11 +3,11 @@
 import json
 
 import pytest
+from tunnelkit.commands import wait_for
 
 from support import ROOT
-from support.processes import wait_for
 
-from .site import installed_site
+from .installation import installed_site
 
 pytestmark = pytest.mark.root
 

@@ -5,11 +5,10 @@ from itertools import takewhile
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import wait_for
 from tunnelkit.kubeapi import NODES
 
-from support.processes import wait_for
-
-from .site import CONTROLLER
+from .installation import CONTROLLER
 
 pytestmark = pytest.mark.root
 

@@ -3,10 +3,9 @@
 from contextlib import ExitStack
 from itertools import combinations_with_replacement
 
-from support.hosts import run
+from tunnelkit.hosts import run, transfer_from
 
-from .network import LAN, ORDINARY, SERVERS, WORKERS
-from .transfer import Transfer
+from .world import LAN, ORDINARY, SERVERS, WORKERS
 
 ON = {}
 OFF = {"launcher": ("env", "GOTUNNEL_OVERLAY_OFFLOAD=off")}
@@ -18,7 +17,7 @@ DAEMONS = (*SERVERS, *WORKERS)
 def add_overlay(site, number, source, target, checksum="udpcsum"):
     """Returns the target's address in it."""
     for end, (host, other) in enumerate([(source, target), (target, source)], start=1):
-        ends = f"local {site.address(host)} remote {site.address(other)}"
+        ends = f"local {site.node(host)} remote {site.node(other)}"
         run(host, f"ip link add overlay{number} up mtu 1350 type vxlan id {number} dstport 8472 {checksum} {ends}",
             f"ip address add 10.244.{number}.{end}/24 dev overlay{number}")
     return f"10.244.{number}.2"
@@ -40,7 +39,7 @@ def damage(site):
 
 
 def check_every_pairing(site, kinds, checksum):
-    """Each kind is options of `Site.start`. The same connections last while the daemons change on their persistent devices."""
+    """Each kind is options of `start`. The same connections last while the daemons change on their persistent devices."""
     running = dict.fromkeys(DAEMONS, ON)
     for host in DAEMONS:
         site.start(host)
@@ -48,8 +47,9 @@ def check_every_pairing(site, kinds, checksum):
     route_ordinary_node()
     paths = [("w1", "c1"), ("w1", "w2"), ("w1", ORDINARY)]
     with ExitStack() as stack:
-        transfers = [stack.enter_context(Transfer(path[0], add_overlay(site, number, *path, checksum), count=1, size=60_001))
-                     for number, path in enumerate(paths, start=1)]
+        transfers = [
+            stack.enter_context(transfer_from(path[0], add_overlay(site, number, *path, checksum), count=1, size=60_001))
+            for number, path in enumerate(paths, start=1)]
         for relay in kinds:
             for workers in combinations_with_replacement(kinds, 2):
                 for host, kind in zip(DAEMONS, (relay, relay, relay, *workers), strict=True):

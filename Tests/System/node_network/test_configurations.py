@@ -4,13 +4,11 @@ import shutil
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.hosts import ask, kernel_state, run, serve, transfer_from
+from tunnelkit.namespaces import network_namespace
 from tunnelkit.network import make_certificate
 
-from support.hosts import ask, run, serve
-from support.namespaces import network_namespace
-
-from .network import LAN, SERVERS, WORKERS, kernel_state
-from .transfer import Transfer
+from .world import LAN, SERVERS, WORKERS
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "tinyproxy", "nginx")]
 
@@ -21,9 +19,9 @@ def test_machines_without_it_take_no_part(hosts):
         hosts.start(host, f"node_network: {host not in before}".lower())
     for server in ("c1", "c2"):
         hosts.wait_for_path("w1", server)
-    with Transfer("c2", hosts.address("w1")) as transfer:
+    with transfer_from("c2", hosts.node("w1")) as transfer:
         transfer.progress()
-    assert hosts.rows("w2") == hosts.rows("c3") == []
+    assert hosts["w2"].routes() == hosts["c3"].routes() == []
     assert kernel_state("c3") == before["c3"]
     assert "gotunnel0" not in kernel_state("w2")
 
@@ -31,7 +29,7 @@ def test_machines_without_it_take_no_part(hosts):
 def test_turning_it_off_removes_everything(hosts):
     for host in (*SERVERS, "w1"):
         hosts.start(host, "node_network: false")
-    hosts.wait("w1 is linked", lambda: hosts.linked("w1"))
+    hosts.wait("w1 is linked", hosts["w1"].linked)
     hosts.children.stop("w1")
     before = {host: kernel_state(host) for host in ("c1", "w1")}
     hosts.start("w1")
@@ -68,24 +66,24 @@ def test_a_backup_restores_the_addresses(hosts, links_first):
     hosts.wait_for_path("c1", "w2")
     hosts.start("w1")
     hosts.wait_for_path("c1", "w1")
-    assert hosts.address("w1") == "198.19.0.2"
-    hosts.ctl("c1", "enrolment", "export", backup := hosts.directory / "backup.json")
+    assert hosts.node("w1") == "198.19.0.2"
+    hosts.must("c1", "enrolment", "export", backup := hosts.directory / "backup.json")
     hosts.children.stop_all()
     for server in SERVERS:
-        shutil.rmtree(hosts.directory / server)
+        shutil.rmtree(hosts[server].state)
         hosts.start(server)
     for server in SERVERS:
-        hosts.wait(f"{server} has an address", lambda server=server: hosts.node_address(server))
+        hosts.wait(f"{server} has an address", hosts[server].node_address)
     if links_first:
         hosts.start("w1")
         hosts.wait_for_path("c1", "w1")
         hosts.children.stop("w1")
     # From here on, only the servers know its address.
-    (hosts.directory / "w1/node-network.json").unlink()
-    assert "have changed" not in hosts.ctl("c2", "enrolment", "import", backup)
+    (hosts["w1"].state / "node-network.json").unlink()
+    assert "have changed" not in hosts.must("c2", "enrolment", "import", backup)
     hosts.start("w1")
     hosts.wait_for_path("c1", "w1")
-    assert hosts.address("w1") == "198.19.0.2"
+    assert hosts.node("w1") == "198.19.0.2"
 
 
 def test_a_full_range(hosts):
@@ -96,13 +94,13 @@ def test_a_full_range(hosts):
         hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
     hosts.start("w1")
     hosts.wait_for_path("c1", "w1")
-    assert hosts.address("w1") == "198.19.0.3"
+    assert hosts.node("w1") == "198.19.0.3"
     hosts.start("w2")
     hosts.wait("w2 is refused", lambda: "node_cidr 198.19.0.0/29 is full: widen" in hosts.reasons("w2"))
     for server in SERVERS:
         hosts.restart(server, "node_network: true, node_cidr: 198.19.0.0/24")
     hosts.wait_for_path("w1", "w2")
-    assert hosts.address("w1") == "198.19.0.3"
+    assert hosts.node("w1") == "198.19.0.3"
 
 
 def test_a_range_that_overlaps_the_controllers_network(hosts):
@@ -121,7 +119,7 @@ def test_no_address_is_assigned_before_a_slow_apiserver_has_answered(hosts):
         api.responsive.clear()
     for server in SERVERS:
         hosts.start(server)
-    hosts.wait("a leader is elected", lambda: (hosts.admin("c1").get_json("/v1/status") or {}).get("leader"))
+    hosts.wait("a leader is elected", lambda: hosts["c1"].status().get("leader"))
     hosts.wait("c1 says what it waits for", lambda: "waiting for the apiserver" in hosts.reasons("c1"))
     for api in hosts.apis:
         api.responsive.set()
@@ -135,7 +133,7 @@ def test_an_overlap_that_appears_later_is_reported(hosts):
         api.stop()
     for server in SERVERS:
         hosts.start(server)
-    hosts.wait("c1 has an address without an apiserver", lambda: hosts.node_address("c1"))
+    hosts.wait("c1 has an address without an apiserver", hosts["c1"].node_address)
     hosts.apis[0].put(kubeapi.SERVICES, kubeapi.service("web", "198.19.3.4"))
     with network_namespace("c1"):
         hosts.apis[0].start()
@@ -150,7 +148,7 @@ def test_a_range_that_overlaps_a_workers_network(hosts):
     hosts.start("w1")
     hosts.wait("w1 says so", lambda: "overlaps this machine's network 192.168.1.0/24" in hosts.reasons("w1"))
     assert "gotunnel0" not in kernel_state("w1")
-    assert hosts.linked("w1")
+    assert hosts["w1"].linked()
 
 
 def test_a_missing_tun_device(hosts):
@@ -185,11 +183,11 @@ def test_through_a_proxy_and_a_websocket_front_on_a_node(hosts):
     for worker in WORKERS:
         run(f"{worker}-nat", *(f"ip route add unreachable {LAN[server]}" for server in SERVERS))
     keys = {"w1": f"proxy: http://{front}:3128", "w2": f"websocket_ca_file: {certificate}"}
-    servers = {"w1": None, "w2": [f"wss://{front}/"]}
+    servers = {"w1": [], "w2": [f"wss://{front}/"]}
     for worker in WORKERS:
         hosts.start(worker, "node_network: true", keys[worker], servers=servers[worker])
     hosts.wait_for_path("w1", "w2")
-    with Transfer("w1", hosts.address("w2")) as transfer:
+    with transfer_from("w1", hosts.node("w2")) as transfer:
         for worker in WORKERS:
             hosts.wait(f"{worker} routes the front", lambda worker=worker: f"{front} dev gotunnel0" in kernel_state(worker))
             hosts.restart(worker, "node_network: true", keys[worker], servers=servers[worker])

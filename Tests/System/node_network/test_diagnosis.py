@@ -1,39 +1,26 @@
 """What `doctor` and the metrics say, and that following it helps."""
 
-import json
 import re
 import shlex
 import socket
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import KUBELET_PORT, ask, run, serve
+from tunnelkit.namespaces import network_namespace
 
 from monitoring.prometheus import Prometheus
 from monitoring.queries import dashboard_queries, is_about_node_network, rule_selectors
-from support.enrolled import Site
-from support.hosts import ask, run, serve
-from support.namespaces import network_namespace
-from support.processes import attempt, wait_for
-from support.processes import run as run_here
+from support.doctor import doctor
 
-from .network import KUBELET_PORT
 from .pair import POD
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "iptables", "prometheus")]
 
 
-def doctor(machine, check, *options, beside=":"):
-    """The lines of one check. `beside` runs first, in its PID namespace."""
-    own_pids = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", f'{beside}; "$@"', "-"]
-    command = [machine.programs / "gotunnelctl", "doctor", "--json", "--timeout=2", "--config", machine.configuration]
-    result = attempt(*own_pids, *machine.launcher, *command, *options, timeout=120)
-    return [
-        f"{line['status']} {line.get('subject', '')}: {line['message']}; {line.get('remedy', '')}"
-        for line in json.loads(result.stdout)["daemons"][0]["checks"] if line["check"] == check]
-
-
 def test_a_refused_port_is_counted_and_named(pair):
-    Site.drop_in(pair.c1, 'admin: {addr: "127.0.0.1:9900"}')
+    pair.c1.drop_in('admin: {addr: "127.0.0.1:9900"}')
     serve("c1", 9100)
     pair.init()
     pair.join()
@@ -45,9 +32,7 @@ def test_a_refused_port_is_counted_and_named(pair):
             wait_for(f"{query} is a number", lambda query=query: prometheus.has_numbers(query))
         wait_for("both are counted", lambda: prometheus.query('gotunnel_node_network_refused_total{port="9100"} == 2'))
     (line,) = (line for line in doctor(pair.c1, "nodes") if line.startswith("warning 9100/tcp"))
-    settings = pair.directory / "settings.yaml"
-    settings.write_text(re.search(r"kubernetes: \{.*\}", line)[0])
-    run_here(pair.c1.programs / "gotunnelctl", "settings", "apply", settings, "--socket", pair.c1.admin.path)
+    pair.world.set_settings(re.search(r"kubernetes: \{.*\}", line)[0])
     wait_for("the port is admitted", lambda: ask("pod", pair.internal_ip, 9100).startswith("c1 "))
 
 

@@ -2,13 +2,9 @@
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import KUBELET_PORT, ask, assert_saved_ruleset_loads, run, serve
 
-from support.enrolled import Site
-from support.hosts import ask, assert_saved_ruleset_loads, run, serve
-from support.processes import run as run_here
-from support.processes import wait_for
-
-from .network import KUBELET_PORT
 from .pair import PUBLIC
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -25,35 +21,35 @@ def test_rke2s_supervisor_answers_at_an_address_of_the_nat(pair):
     pair.node["status"]["addresses"].append({"type": "ExternalIP", "address": PUBLIC})
     pair.api.put(kubeapi.NODES, pair.node)
     pair.api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [PUBLIC], 6443))
-    pair.set_kubectl({"/version": {"gitVersion": "v1.34.1+rke2r1"}})
+    pair.world.set_kubectl({"/version": {"gitVersion": "v1.34.1+rke2r1"}})
     serve("c1", 9345)
     pair.init()
     address = pair.join()
     assert ask("w1", PUBLIC, 9345) == f"c1 {address}"
     assert_saved_ruleset_loads("c1")
-    said = pair.type(pair.w1, "join", "--node-network").stdout
+    said = pair.w1.attempt("join", "--node-network").stdout
     assert f"rke2 agent --node-ip {address} --node-name w1 --server https://{PUBLIC}:9345" in said
 
     kubeconfig = pair.w1.root / "var/lib/rancher/rke2/agent/kubelet.kubeconfig"
     kubeconfig.parent.mkdir(parents=True)
     kubeconfig.touch()
-    refused = pair.type(pair.w1, "leave")
+    refused = pair.w1.attempt("leave")
     assert refused.returncode == 64
     assert "still a Kubernetes node" in refused.stderr
 
 
 def test_k0s_without_a_node_and_without_interception(pair):
     pair.api.delete(kubeapi.NODES, "c1")
-    pair.set_kubectl({"/version": {"gitVersion": "v1.34.1+k0s"}})
+    pair.world.set_kubectl({"/version": {"gitVersion": "v1.34.1+k0s"}})
     serve("c1", 8132)
     pair.init()
-    Site.drop_in(pair.w1, "kubernetes: {intercept_apiserver: false}")
+    pair.w1.drop_in("kubernetes: {intercept_apiserver: false}")
     address = pair.join()
     assert ask("w1", pair.internal_ip, 8132) == f"c1 {address}"
 
     credential = pair.c1.root / "etc/gotunnel/secrets/kubeconfig"
     credential.unlink()
-    pair.c1.setup_command("kubernetes-sync", "--kubeconfig", pair.kubeconfig.rename(pair.directory / "moved.yaml"))
+    pair.c1.ctl("kubernetes-sync", "--kubeconfig", pair.kubeconfig.rename(pair.directory / "moved.yaml"))
     assert "token" in credential.read_text()
 
 
@@ -61,12 +57,12 @@ def test_init_warns_before_its_first_step(pair):
     flannel = "flannel.alpha.coreos.com"
     pair.node["metadata"]["annotations"] = {f"{flannel}/backend-type": "vxlan", f"{flannel}/public-ip": PUBLIC}
     pair.node["spec"] = {"podCIDRs": ["10.42.0.0/24", "fd00:42::/64"]}
-    pair.set_kubectl({
+    pair.world.set_kubectl({
         " nodes": {"items": [pair.node, kubeapi.node("n1", "10.0.0.21"), kubeapi.node("w1", "198.19.0.1")]},
         "cluster.server": "https://10.0.0.99:6443", "insecure": "true", "authority-data": "",
     })
     run("c1", "nft table inet host { chain in { type filter hook input priority 0 ; policy drop ; } ; }")
-    result = pair.type(pair.c1, *pair.init_arguments)
+    result = pair.c1.attempt(*pair.init_arguments)
     beforehand = result.stdout.partition("\ndone ")[0]
     for words in (
         "no node address: n1.", f"flannel announces {PUBLIC} for c1", "dual-stack", "10.0.0.99:6443 seems to be on another",
@@ -79,13 +75,12 @@ def test_init_warns_before_its_first_step(pair):
 
 def test_join_names_a_pool_and_a_fake_ip_that_overlap(pair):
     """The router takes port 17000 of any address to the controller, as a proxy with fake IPs would."""
-    (pair.directory / "hosts").write_text("198.19.7.7 tunnel.example\n")
-    run_here("mount", "--bind", pair.directory / "hosts", "/etc/hosts")
+    pair.world.set_names({"tunnel.example": "198.19.7.7"})
     pair.advertised = "tunnel.example"
-    pair.set_kubectl(CALICO)
+    pair.world.set_kubectl(CALICO)
     pair.init()
     address = pair.join()
-    said = pair.type(pair.w1, "join", "--node-network").stdout
+    said = pair.w1.attempt("join", "--node-network").stdout
     assert "pool 192.168.0.0/16 overlaps this machine's LAN 192.168.1.0/24" in said
     assert "198.19.7.7/32: a server's address overlaps node_cidr" in said
     pair.w1.stop()

@@ -4,32 +4,20 @@ import signal
 import socket
 import threading
 import time
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import CLOSED_PORT, KUBELET_PORT, ask, connect, kernel_state, run, transfer_from
 from tunnelkit.processes import anonymous_memory_bytes
 
-from support.hosts import ask, connect, run
-from support.processes import wait_for
-
-from .network import CLOSED_PORT, KUBELET_PORT, LAN, ORDINARY, SERVERS, kernel_state
-from .transfer import Transfer
+from .world import LAN, ORDINARY, SERVERS
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "tc")]
 
 
-@contextmanager
-def cut(host):
-    """Silently: its interface keeps its carrier."""
-    run("lan", f"ip link set {host} nomaster")
-    try:
-        yield
-    finally:
-        run("lan", f"ip link set {host} master switch")
-
-
 def test_a_transfer_survives_each_server(site, report):
-    with Transfer("w1", site.address("w2")) as transfer:
+    with transfer_from("w1", site.node("w2")) as transfer:
         for server in SERVERS:
             site.children.kill(server)
             report(f"kill -9 of {server}: paused for {transfer.progress():.2f} s")
@@ -39,16 +27,16 @@ def test_a_transfer_survives_each_server(site, report):
 
 
 def test_a_transfer_survives_the_loss_of_each_controller(site, report):
-    with Transfer("w1", site.address("w2")) as transfer:
+    with transfer_from("w1", site.node("w2")) as transfer:
         for server in SERVERS:
-            with cut(server):
+            with site.unplugged(server):
                 report(f"silent cut of {server}: paused for {transfer.progress():.2f} s")
             site.wait_until_whole()
             transfer.progress()
 
 
 def test_a_controller_reaches_workers_while_its_servers_are_down(site, report):
-    with Transfer("c1", site.address("w1")) as outbound, Transfer("w1", LAN["c1"]) as inbound:
+    with transfer_from("c1", site.node("w1")) as outbound, transfer_from("w1", LAN["c1"]) as inbound:
         # The second is the one that stands in for the first.
         for server in ("c1", "c2"):
             site.children.kill(server)
@@ -67,37 +55,37 @@ def test_an_ordinary_node_reaches_workers_through_any_controller(site):
         run(ORDINARY, f"ip route replace 198.19.0.0/16 via {LAN[server]}")
         for worker in ("w1", "w2"):
             site.wait_for_path(ORDINARY, worker)
-            with Transfer(worker, LAN[ORDINARY]) as transfer:
+            with transfer_from(worker, LAN[ORDINARY]) as transfer:
                 transfer.progress()
 
 
 def test_a_transfer_survives_its_client(site):
-    address = site.address("w1")
-    with Transfer("c1", address) as transfer:
+    address = site.node("w1")
+    with transfer_from("c1", address) as transfer:
         site.children.kill("w1")
         site.start("w1")
         transfer.progress()
         site.restart("w1")
         transfer.progress()
-    assert site.address("w1") == address
+    assert site.node("w1") == address
 
 
 @pytest.mark.parametrize("host", ["w1", "c1"])
 def test_a_transfer_survives_a_live_upgrade(site, host, report):
-    with Transfer("c1", site.address("w1")) as transfer:
-        site.ctl(host, "upgrade")
+    with transfer_from("c1", site.node("w1")) as transfer:
+        site.must(host, "upgrade")
         report(f"paused for {transfer.progress():.2f} s")
         site.wait(f"{host} has its device again", lambda: "LOWER_UP" in run(host, "ip link show gotunnel0"))
         transfer.progress()
 
 
 def test_the_address_is_there_at_boot_without_any_server(site):
-    address = site.address("w1")
+    address = site.node("w1")
     site.children.kill("w1")
     run("w1", "ip link delete gotunnel0", "nft delete table inet gotunnel_nodes")
-    with cut("c1"), cut("c2"), cut("c3"):
+    with site.unplugged("c1"), site.unplugged("c2"), site.unplugged("c3"):
         site.start("w1")
-        site.wait("w1 has its address", lambda: site.node_address("w1") == address)
+        site.wait("w1 has its address", lambda: site["w1"].node_address() == address)
         assert "no linked server carries packets" in site.reasons("w1")
         assert ask("w1", address, KUBELET_PORT) == f"w1 {address}"
 
@@ -120,7 +108,7 @@ def test_what_another_program_removes_comes_back(site, host, damage):
 @pytest.mark.load
 def test_a_flood_is_bounded_and_other_flows_pass(site, report):
     def flood():
-        with connect("w1", site.address("w2"), CLOSED_PORT, socket.SOCK_DGRAM) as sender:
+        with connect("w1", site.node("w2"), CLOSED_PORT, socket.SOCK_DGRAM) as sender:
             while is_flooding:
                 with suppress(OSError):
                     for _ in range(100):
@@ -128,9 +116,9 @@ def test_a_flood_is_bounded_and_other_flows_pass(site, report):
                 time.sleep(0.005)
 
     client = site.children.process("w1")
-    run("w1-nat", "tc qdisc add dev wan root tbf rate 10mbit burst 32k latency 50ms")
+    run("w1-nat", "tc qdisc add dev eth0 root tbf rate 10mbit burst 32k latency 50ms")
     before, is_flooding, flooder = anonymous_memory_bytes(client), True, threading.Thread(target=flood, daemon=True)
-    with Transfer("w1", LAN["c1"]) as transfer:
+    with transfer_from("w1", LAN["c1"]) as transfer:
         flooder.start()
         try:
             # More than the memory that the client may gain.
@@ -140,11 +128,11 @@ def test_a_flood_is_bounded_and_other_flows_pass(site, report):
         finally:
             is_flooding = False
             flooder.join()
-            run("w1-nat", "tc qdisc delete dev wan root")
+            run("w1-nat", "tc qdisc delete dev eth0 root")
 
 
 def test_a_transfer_survives_each_stopped_server(site):
-    with Transfer("w1", site.address("w2")) as transfer:
+    with transfer_from("w1", site.node("w2")) as transfer:
         for server in map(site.children.process, SERVERS):
             server.send_signal(signal.SIGSTOP)
             try:

@@ -2,15 +2,13 @@
 
 import json
 import shutil
-import subprocess
+from functools import partial
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.hosts import kernel_state, run
 
-from support.hosts import run
-from support.namespaces import network_namespace
-
-from .network import LAN, SERVERS, kernel_state
+from .world import LAN, SERVERS
 
 pytestmark = pytest.mark.root
 
@@ -18,29 +16,20 @@ KUBELET_ARGUMENTS = "KUBELET_EXTRA_ARGS=--v=2\n"
 
 
 def test_join_names_a_full_range_gives_the_kubelet_its_address_and_leave_undoes_it(hosts):
-    root = hosts.directory / "root"
-    kubelet = root / "etc/default/kubelet"
-    before = kernel_state("w1")
-
-    def ctl(*arguments):
-        with network_namespace("w1"):
-            command = [hosts.programs / "gotunnelctl", *arguments, "--root", root, "--yes"]
-            return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-
+    edge = hosts.machine("edge", "client", "w1")
+    kubelet = edge.root / "etc/default/kubelet"
+    before, ctl = kernel_state("w1"), partial(hosts.type, "edge")
     # Six addresses: three for the servers, and three that other Nodes have.
     for number in (1, 2, 3):
         hosts.put_node(f"other{number}", f"198.19.0.{number}")
-    for api in hosts.apis:
-        api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [LAN["c1"]], 6443))
-        api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
+    hosts.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [LAN["c1"]], 6443))
+    hosts.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
     for server in SERVERS:
         hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
-    hosts.wait("the servers have addresses", lambda: all(map(hosts.node_address, SERVERS)))
-    join = ["join", json.loads(hosts.ctl("c1", "invite", "edge", "--json"))["invitation"], "--name", "edge"]
+    hosts.wait("the servers have addresses", lambda: all(hosts[server].node_address() for server in SERVERS))
+    join = ["join", hosts["c1"].invite("edge"), "--name", "edge"]
     assert "Then repeat this command" in ctl(*join).stdout
-    with network_namespace("w1"):
-        hosts.children.start("w1", [hosts.programs / "gotunnel-client", "--config", root / "etc/gotunnel/client.yaml"])
-    hosts.wait("the client runs", (root / "run/gotunnel/client.sock").exists)
+    edge.start()
 
     refused = ctl(*join)
     assert (refused.returncode, refused.stderr.count("\n")) == (78, 1), refused
@@ -70,22 +59,22 @@ def test_removing_a_worker_leaves_nothing_in_the_kernel(pair, deleted, command):
     assert "gotunnel0" in kernel_state("w1")
     if deleted:
         shutil.rmtree(pair.w1.state)
-    assert pair.type(pair.w1, *command).returncode == 0
+    assert pair.w1.attempt(*command).returncode == 0
     assert kernel_state("w1") == before
 
 
 def test_repeated_commands_and_a_second_instance_leave_the_node_alone(pair):
     pair.init()
     address = pair.join()
-    first, second = (pair.c1.setup_command(*pair.init_arguments) for _ in range(2))
+    first, second = (pair.c1.ctl(*pair.init_arguments) for _ in range(2))
     assert not first["changed"]
     assert first["invitation"] == second["invitation"]
-    assert not pair.w1.setup_command("join", "")["changed"]
+    assert not pair.w1.ctl("join", "")["changed"]
     assert pair.c1.ctl("workers")[0]["node_address"] == address
 
     join = ["join", pair.c1.invite("other"), "--name", "other", "--instance", "b"]
-    assert "gotunnel-client already makes this machine a Node" in pair.type(pair.w1, *join, "--node-network").stderr
-    assert "plain worker" in pair.w1.setup_command(*join)["advice"]
+    assert "gotunnel-client already makes this machine a Node" in pair.w1.attempt(*join, "--node-network").stderr
+    assert "plain worker" in pair.w1.ctl(*join)["advice"]
     assert "kubernetes" not in pair.w1.configuration.with_name("client-b.yaml").read_text()
-    steps = pair.w1.setup_command("leave", "--instance", "b")["steps"]
+    steps = pair.w1.ctl("leave", "--instance", "b")["steps"]
     assert [step["step"] for step in steps if "-b" not in step["step"]] == ["revoke the token of other"]

@@ -5,12 +5,11 @@ from contextlib import contextmanager
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import KUBELET_PORT, ask, connect, has_route, run
+from tunnelkit.namespaces import network_namespace
 
-from support.hosts import ask, connect, run
-from support.namespaces import network_namespace
-from support.processes import wait_for
-
-from .network import HOME_GATEWAY, KUBELET_PORT, LAN, has_route
+from .world import HOME_GATEWAY, LAN
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "bird")]
 
@@ -40,8 +39,8 @@ def test_calicos_ipip_routes(site):
         run(host, "ip link add overlay up type bridge")
         configuration = site.directory / f"bird-{host}.conf"
         configuration.write_text(f"""
-            router id {site.address(host)}; protocol device {{ }} protocol kernel {{ ipv4 {{ export all; }}; }}
-            protocol static {{ ipv4; route 10.245.7.0/26 via {site.address(peer)}%'overlay' onlink; }}""")
+            router id {site.node(host)}; protocol device {{ }} protocol kernel {{ ipv4 {{ export all; }}; }}
+            protocol static {{ ipv4; route 10.245.7.0/26 via {site.node(peer)}%'overlay' onlink; }}""")
         with network_namespace(host):
             site.children.start(f"bird-{host}", ["bird", "-f", "-c", configuration, "-s", site.directory / f"bird-{host}.ctl"])
         site.wait("BIRD has added its route", lambda host=host: has_route(host, "proto bird metric 32 onlink"))
@@ -49,7 +48,7 @@ def test_calicos_ipip_routes(site):
         site.restart(host)
     wait_for_paths(site)
     for host in "c1", "w1":
-        assert [row for row in site.rows(host) if row["state"] == "refused"] == []
+        assert [row for row in site[host].routes() if row["state"] == "refused"] == []
         site.children.stop(f"bird-{host}")
 
 
@@ -75,9 +74,9 @@ def test_a_route_that_cannot_be_repaired_is_shown_and_leaks_nothing(site):
     with vpn("w1", ["priority 1 table 51820"]):
         for host in "w1", "c1":
             site.wait(f"{host} says so", lambda host=host: "the kernel sends it by eth0 (table 51820)" in site.reasons(host))
-        assert site.admin("w1").counter("gotunnel_node_network_broken_routes") == len(LAN) + 1
+        assert site["w1"].admin.counter("gotunnel_node_network_broken_routes") == len(LAN) + 1
         for target in "c1", "w2":
-            with connect("w1", site.address(target), 8472, socket.SOCK_DGRAM) as overlay, pytest.raises(PermissionError):
+            with connect("w1", site.node(target), 8472, socket.SOCK_DGRAM) as overlay, pytest.raises(PermissionError):
                 overlay.send(b"x")
     site.wait("the report ends", lambda: "the kernel" not in site.reasons("c1"))
 
@@ -87,9 +86,9 @@ def test_a_server_notices_the_return_of_its_internal_ip(site):
     site.put_node("c1", "10.7.0.1")
     site.wait("c1 uses it", lambda: has_route("c1", "src 10.7.0.1"))
     run("c1", "ip address delete 10.7.0.1/32 dev lo")
-    site.wait("c1 has noticed", lambda: "internalIP" not in (site.directory / "c1/node-network.json").read_text())
+    site.wait("c1 has noticed", lambda: "internalIP" not in (site["c1"].state / "node-network.json").read_text())
     run("c1", "ip address add 10.7.0.1/32 dev lo")
-    site.wait("c1 uses it again", lambda: ask("c1", site.address("w1"), KUBELET_PORT, timeout=1) == "w1 10.7.0.1")
+    site.wait("c1 uses it again", lambda: ask("c1", site.node("w1"), KUBELET_PORT, timeout=1) == "w1 10.7.0.1")
     site.put_node("c1", LAN["c1"])
 
 
@@ -97,8 +96,7 @@ def test_only_a_worker_of_a_dual_stack_cluster_has_an_ipv6_address(site):
     def ipv6(host):
         return run(host, "ip -6 -brief address show gotunnel0").split()[2:]
 
-    for api in site.apis:
-        api.put(kubeapi.NODES, kubeapi.node("c1", LAN["c1"]) | {"spec": {"podCIDRs": ["10.244.0.0/24", "fd00:244::/64"]}})
+    site.put(kubeapi.NODES, kubeapi.node("c1", LAN["c1"]) | {"spec": {"podCIDRs": ["10.244.0.0/24", "fd00:244::/64"]}})
     assert wait_for("w1 has one", lambda: ipv6("w1")) != wait_for("w2 has one", lambda: ipv6("w2"))
     assert ipv6("c1") == []
     wait_for_paths(site)

@@ -3,12 +3,10 @@
 import json
 
 import pytest
+from tunnelkit.hosts import count_packets, run, transfer_from
 
-from support.hosts import count_packets, run
-
-from .network import ORDINARY
 from .overlay import DAEMONS, OFF, ON, PADDED, add_overlay, check_every_pairing, damage, route_ordinary_node
-from .transfer import Transfer
+from .world import ORDINARY
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
 
@@ -27,9 +25,9 @@ def start(site, kind):
 
 def offload(site, host):
     """As the status and the metric agree."""
-    path = site.admin(host).get_json("/v1/status")["process"]["offload"]
+    path = site[host].admin.get_json("/v1/status")["process"]["offload"]
     metric = "gotunnel_node_network_offload"
-    assert site.admin(host).counter(f'{metric}{{path="{path}"}}') == site.admin(host).counter(metric) == 1
+    assert site[host].admin.counter(f'{metric}{{path="{path}"}}') == site[host].admin.counter(metric) == 1
     return path
 
 
@@ -44,7 +42,7 @@ def wait_for_long_packets(site, host, device, direction):
 def test_segments_stay_together(hosts):
     start(hosts, ON)
     assert offload(hosts, "w2") in ("tunnel_gso", "tunnel_gso_padded")
-    with Transfer("w1", add_overlay(hosts, 1, "w1", "w2", "noudpcsum"), size=60_000) as transfer:
+    with transfer_from("w1", add_overlay(hosts, 1, "w1", "w2", "noudpcsum"), size=60_000) as transfer:
         wait_for_long_packets(hosts, "w1", "gotunnel0", "tx")
         wait_for_long_packets(hosts, "w2", "overlay1", "rx")
         transfer.progress()
@@ -62,7 +60,7 @@ def test_padding_keeps_segments_together_and_stays_in_the_machine(hosts):
     before = damage(hosts)
     for checksum in "udpcsum", "noudpcsum":
         for target in "c1", "w2", ORDINARY:
-            with Transfer("w1", add_overlay(hosts, 1, "w1", target, checksum), size=60_001) as transfer:
+            with transfer_from("w1", add_overlay(hosts, 1, "w1", target, checksum), size=60_001) as transfer:
                 wait_for_long_packets(hosts, "w1", "overlay1", "tx")
                 if target != ORDINARY:
                     wait_for_long_packets(hosts, target, "overlay1", "rx")

@@ -5,11 +5,20 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 import pytest
+from tunnelkit.hosts import (
+    KUBELET_PORT,
+    SSH_PORT,
+    TRANSFER_PORT,
+    ask,
+    assert_saved_ruleset_loads,
+    connect,
+    kernel_state,
+    run,
+    serve,
+)
 
-from support.hosts import ask, assert_saved_ruleset_loads, connect, run, serve
-
-from .network import HOME, HOME_GATEWAY, KUBELET_PORT, SSH_PORT, TRANSFER_PORT, kernel_state
 from .pair import INTERNAL_IPS, POD
+from .world import HOME, HOME_GATEWAY
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
@@ -59,6 +68,6 @@ def test_nothing_is_lost(pair):
     for host in "c1", "w1":
         assert_saved_ruleset_loads(host)
 
-    pair.w1.setup_command("leave", "--yes")
+    pair.w1.ctl("leave", "--yes")
     assert record(pair) == before
     assert kernel_state("w1") == state

@@ -2,8 +2,9 @@ import os
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import run
 
-from support.processes import run, run_script, temporary_directory
+from support.processes import run_script, temporary_directory
 
 
 @pytest.fixture(scope="package")

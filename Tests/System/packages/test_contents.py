@@ -5,9 +5,10 @@ import re
 
 import pytest
 from tunnelkit.admin import PROGRAMS
+from tunnelkit.commands import attempt, run
 
 from support import ROOT
-from support.processes import attempt, run, run_script
+from support.processes import run_script
 
 LARGEST_WORKER_BYTES = 80_000_000
 COPYRIGHT_HOLDERS = [

@@ -4,8 +4,7 @@ import os
 from functools import partial
 
 import pytest
-
-from support.processes import attempt, run
+from tunnelkit.commands import attempt, run
 
 
 @pytest.mark.parametrize(("arguments", "code", "message"), [

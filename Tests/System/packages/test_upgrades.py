@@ -6,15 +6,19 @@ $GOTUNNEL_RELEASED, or else from the present ones.
 
 import os
 from functools import partial
+from pathlib import Path
 
 import pytest
 from tunnelkit.admin import make_token
+from tunnelkit.commands import TIMEOUT, run
+from tunnelkit.namespaces import private_namespaces
 from tunnelkit.processes import wait_until
 
-from support import TIMEOUT, releases
-from support.namespaces import private_namespaces
-from support.processes import run, run_script
+from support import releases
+from support.processes import run_script
 from support.sandbox import systemd_sandbox
+
+from .upgrade import rehearse_upgrade
 
 pytestmark = [pytest.mark.root, pytest.mark.release_build]
 
@@ -32,8 +36,16 @@ def single_deb(dist, programs):
     return path
 
 
-def rehearse_upgrade(old, new, *options):
-    run_script("scripts/rehearse-deb-upgrade", "--streams", 50, "--from", old, "--to", new, *options)
+def test_chosen_releases_upgrade(request, programs, directory, report):
+    """`make deb-upgrade`. By default, two sets of packages that are made of the present programs and differ in their version."""
+    def release(option, version):
+        if given := request.config.getoption(option):
+            return given.resolve(strict=True)
+        environment = {"VERSION": version, "COMPRESSION": "none", "DIST": directory / "dist"}
+        return Path(run_script("scripts/make-deb", "server", "client", env=environment).split()[0])
+
+    old, new = release("from", "0.0.0~rehearsal.1"), release("to", "9999~rehearsal.2")
+    report(rehearse_upgrade(directory, old, new, *map(request.config.getoption, ("streams", "activated", "apt"))))
 
 
 def test_daemon_that_was_found_in_path_upgrades(unpacked, directory, children, monkeypatch):
@@ -49,27 +61,26 @@ def test_daemon_that_was_found_in_path_upgrades(unpacked, directory, children, m
     run("gotunnelctl", "upgrade", "--socket", admin)
 
 
-def test_tarball_upgrades(tarball):
-    rehearse_upgrade(tarball, tarball)
+def test_tarball_upgrades(tarball, directory):
+    rehearse_upgrade(directory, tarball, tarball)
 
 
-@pytest.mark.parametrize("option", ["--activated", "--apt"], ids=["dpkg", "apt"])
-def test_single_package_upgrades(single_deb, common_deb, option):
-    rehearse_upgrade(single_deb, common_deb, option)
+@pytest.mark.parametrize("option", ["is_activated", "with_apt"], ids=["dpkg", "apt"])
+def test_single_package_upgrades(single_deb, common_deb, directory, option):
+    rehearse_upgrade(directory, single_deb, common_deb, **{option: True})
 
 
 def test_single_package_upgrades_without_the_transitional_package(single_deb, debs, common_deb, directory):
     for name in ("common", "server", "client"):
         [package] = debs.glob(f"gotunnel-{name}_*.deb")
         (directory / package.name).hardlink_to(package)
-    rehearse_upgrade(single_deb, directory / common_deb.name)
+    rehearse_upgrade(directory, single_deb, directory / common_deb.name)
 
 
 def test_transitional_package_alone_changes_nothing(dist, single_deb, debs):
     [transitional] = debs.glob("gotunnel_*.deb")
     with systemd_sandbox("--writable", "--bind", dist) as sandbox:
         dpkg = partial(sandbox.run, "dpkg", timeout=300)
-        sandbox.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)
         dpkg("-i", single_deb)
         assert sandbox.attempt("dpkg", "-i", transitional).returncode != 0
         sandbox.run("test", "-x", "/usr/bin/gotunnel-client")

@@ -6,9 +6,9 @@ import threading
 import time
 from contextlib import suppress
 
-from support.hosts import connect
-from support.namespaces import network_namespace
-from support.processes import wait_for
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import connect
+from tunnelkit.namespaces import network_namespace
 
 PORT = 30003
 """A NodePort, which the filter admits."""

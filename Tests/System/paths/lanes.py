@@ -2,20 +2,19 @@
 
 import re
 
-from node_network.transfer import Transfer
-from support.hosts import run
-from support.processes import wait_for
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run, transfer_from
 
 LINK_PORT = 17000
 
 
 def bulk(source, address):
     """Keeps a link busy in both directions."""
-    return Transfer(source, address, count=1, size=60_000)
+    return transfer_from(source, address, count=1, size=60_000)
 
 
 def lanes(world, name):
-    return world[name].admin.counter("gotunnel_lanes")
+    return world[name].admin.counter("gotunnel_lanes", required=True)
 
 
 def lane_packets(world, name):

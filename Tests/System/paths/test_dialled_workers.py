@@ -3,15 +3,12 @@
 import socket
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import TRANSFER_PORT, connect, run, transfer_from
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.world import PORT
 
-from node_network.network import TRANSFER_PORT
-from node_network.test_diagnosis import doctor
-from node_network.transfer import Transfer
-from support.hosts import connect, run
-from support.namespaces import network_namespace
-from support.processes import wait_for
-
-from .world import PORT
+from support.doctor import doctor
 
 pytestmark = pytest.mark.root
 SERVERS = ("c1", "c2", "c3")
@@ -61,7 +58,7 @@ def test_three_controllers_with_resumption_upgrades_and_failover(world, report):
     faults = {
         "reset": lambda: run("w1", f"ss -K state established sport = :{PORT}"), "worker upgraded": lambda: world.upgrade("w1"),
         "server upgraded": lambda: world.upgrade("c1"), "new public address": renumber}
-    with Transfer("w2", world.node("w1")) as transfer:
+    with transfer_from("w2", world.node("w1")) as transfer:
         for name, fault in faults.items():
             fault()
             check_stream()
@@ -79,7 +76,7 @@ def test_new_token_new_address_revocation_and_leave(world):
     world.join("w1", "--dial", W1)
     check_stream = open_stream(world)
     # The daemon has the port now.
-    world["w1"].setup_command("join", world["c1"].invite("w1", "--replace"), "--name", "w1")
+    world["w1"].ctl("join", world["c1"].invite("w1", "--replace"), "--name", "w1")
     check_stream()
     (worker,) = world["c1"].ctl("enrolment", "list")["workers"]
     assert worker["dial"] == f"{W1}:{PORT}"
@@ -108,7 +105,7 @@ def test_new_token_new_address_revocation_and_leave(world):
 def test_a_worker_that_dials_becomes_one_that_is_dialled(world):
     set_up(world)
     world.join("w2")
-    world["w2"].setup_command("join", world["c1"].invite("w2", "--replace", "--dial", world.addresses["w2"]), "--name", "w2")
+    world["w2"].ctl("join", world["c1"].invite("w2", "--replace", "--dial", world.addresses["w2"]), "--name", "w2")
     world.wait_until_connected("c1", "w2")
     assert not run("w2", "ss -Htn state established dport = :17000")
 
@@ -133,6 +130,6 @@ def test_mistakes_get_one_line_and_change_nothing(world):
 
     run("w1", "nft table ip nat { chain in { type nat hook prerouting priority -100 ; tcp dport 2222 redirect to 3333 ; } ; }")
     world["w1"].set_up(*join[:2], "--listen", ":3333")
-    assert not world["w1"].setup_command(*join)["changed"]
+    assert not world["w1"].ctl(*join)["changed"]
     world.wait_until_connected("c1", "w1")
     assert_fails(world.type("c1", "invite", "w3", "--dial", f"{W1}:2222"), 69, "is the address of w1")

@@ -7,15 +7,12 @@ import struct
 from contextlib import suppress
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, connect, run, serve, transfer_from
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.world import PORT
 
-from node_network.network import SSH_PORT, TRANSFER_PORT, configure
-from node_network.test_diagnosis import doctor
-from node_network.transfer import Transfer
-from support.hosts import ask, connect, run, serve
-from support.namespaces import network_namespace
-from support.processes import wait_for
-
-from .world import PORT
+from support.doctor import doctor
 
 pytestmark = pytest.mark.root
 SERVERS = ("c1", "c2", "c3")
@@ -37,15 +34,10 @@ def reason(world, name, other):
     return world.paths(name).get(other, {}).get("reason", "")
 
 
-def metric(world, name, series):
-    lines = world[name].admin.get("/metrics")[1].decode().splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith(series))
-
-
 def test_a_transfer_survives_a_cut_an_upgrade_and_the_loss_of_all_servers(world, report):
     set_up(world, SERVERS)
     pauses = {}
-    with Transfer("w1", world.node("w2")) as transfer:
+    with transfer_from("w1", world.node("w2")) as transfer:
         with world.cut("w1", W2):
             wait_for("the link has timed out", lambda: not world.is_direct("w1", "w2"))
             pauses["cut"] = transfer.progress()
@@ -73,8 +65,8 @@ def test_a_worker_that_starts_with_a_new_address_finds_its_neighbour_without_a_s
     world.children.kill("c1")
     world["w2"].stop()
     # As after a reboot with another DHCP lease.
-    run("w2", "ip link delete gotunnel0", "nft flush ruleset", "ip address flush dev eth0")
-    configure("w2", "eth0", "192.168.1.22", "192.168.1.1")
+    run("w2", "ip link delete gotunnel0", "nft flush ruleset", "ip address flush dev eth0",
+        "ip address add 192.168.1.22/24 dev eth0", "ip route add default via 192.168.1.1")
     world["w2"].start()
     world.wait_until_direct("w1", "w2")
     world.wait_until_connected("w1", "w2")
@@ -98,8 +90,8 @@ def test_a_new_token_gets_a_new_key(world):
     set_up(world)
     world.upgrade("w1")
     before = stored()
-    with Transfer("w1", world.node("w2")) as transfer:
-        world["w2"].setup_command("join", world["c1"].invite("w2", "--replace"), "--name", "w2")
+    with transfer_from("w1", world.node("w2")) as transfer:
+        world["w2"].ctl("join", world["c1"].invite("w2", "--replace"), "--name", "w2")
         wait_for("w1 has the new key", lambda: stored() != before)
         world.wait_until_direct("w1", "w2")
         transfer.progress()
@@ -136,7 +128,7 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     with network_namespace("w1"), socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as raw:
         def is_dropped():
             raw.sendto(struct.pack("!HHIBBH", 0x4500, 28, 0, 64, 17, 0) + ends + bytes(8), ("gotunnel0", 0x0800))
-            return metric(world, "w2", 'gotunnel_packets_dropped_total{reason="forbidden"}')
+            return world["w2"].admin.counter('gotunnel_packets_dropped_total{reason="forbidden"}')
 
         wait_for("w2 drops the forged packet", is_dropped)
 
@@ -152,8 +144,8 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     assert f"(not direct: {W2}:{PORT}: another machine answers" in relayed
     assert "w1 > w2: " in world.type("w1", "ping", "w2").stdout
     assert "no other worker named w9" in world.type("w1", "ping", "w9").stderr
-    assert metric(world, "w1", 'gotunnel_paths{state="direct"}') == 1
-    assert metric(world, "w1", 'gotunnel_paths{state="unreachable"}') == 1
+    assert world["w1"].admin.counter('gotunnel_paths{state="direct"}') == 1
+    assert world["w1"].admin.counter('gotunnel_paths{state="unreachable"}') == 1
     assert [line.partition(f": {W2}")[0] for line in doctor(world["w1"], "paths")] == [
         "ok : direct: w2; ", "ok w3: through the servers"]
     page = world["c1"].admin.get_json("/v1/routes?filter=client%3Dw1")
@@ -162,7 +154,7 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
 
 def test_the_cluster_and_each_worker_can_turn_them_off(world):
     set_up(world)
-    with Transfer("w1", world.node("w2")) as transfer:
+    with transfer_from("w1", world.node("w2")) as transfer:
         world.set_settings("kubernetes: {direct_links: false}")
         wait_for("no worker listens", lambda: not world.listens("w1") and not world.listens("w2"))
         wait_for("the keys are gone", lambda: not (world["w1"].state / "direct-links.json").exists())

@@ -3,18 +3,16 @@
 from contextlib import contextmanager
 
 import pytest
+from tunnelkit.commands import TIMEOUT, wait_for
+from tunnelkit.hosts import run, transfer_from
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.world import PORT
 
-from networks.site import FRONT, FRONT_NAME, SERVERS, URL, Site, example, is_bound
-from node_network.transfer import Transfer
-from support import TIMEOUT
-from support.hosts import run
-from support.namespaces import network_namespace
-from support.processes import wait_for
+from networks.fronts import FRONT, FRONT_NAME, SERVERS, URL, Fronts, example, is_bound
 
 from .datagrams import RATE, Datagrams
 from .lanes import LINK_PORT, bulk, connections, lane_packets, lanes, wait_for_lane
 from .test_dialled_workers import open_stream
-from .world import PORT
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("cc", "nft")]
 W1 = "198.51.100.7"
@@ -39,7 +37,7 @@ def set_up(world, **line):
 @contextmanager
 def traffic(world, other="c1"):
     """A verified transfer for each connection. Yields what waits until both have gone on."""
-    with bulk("w1", world.node(other)) as large, Transfer("w1", world.node(other), count=1, size=100) as small:
+    with bulk("w1", world.node(other)) as large, transfer_from("w1", world.node(other), count=1, size=100) as small:
         def progress():
             return max(large.progress(), small.progress())
 
@@ -195,7 +193,7 @@ def test_through_a_websocket_front(world, monkeypatch):
     world.host("front", FRONT)
     world.set_names({FRONT_NAME: FRONT})
     with network_namespace("front"):
-        front = Site(world.directory, world.programs, world.children)
+        front = Fronts(world.directory, world.programs, world.children)
         front.start_nginx(example("websocket"))
     monkeypatch.setenv("SSL_CERT_FILE", str(front.certificate))
     world.start_kubernetes("c1")

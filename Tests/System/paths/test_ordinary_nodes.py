@@ -1,11 +1,8 @@
 """A Node beside the controllers that joins with --node-ip."""
 
 import pytest
-
-from node_network.network import SSH_PORT, TRANSFER_PORT, kernel_state
-from node_network.transfer import Transfer
-from support.hosts import ask, assert_saved_ruleset_loads, run, serve
-from support.processes import wait_for
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, assert_saved_ruleset_loads, kernel_state, run, serve, transfer_from
 
 pytestmark = pytest.mark.root
 SERVERS = ("c1", "c2", "c3")
@@ -45,7 +42,7 @@ def test_it_reaches_the_workers_despite_a_source_check_and_a_lost_controller(wor
     serve("w1", SSH_PORT)
     assert ask("n1", world.node("w1"), SSH_PORT) == f"w1 {N1}"
 
-    with Transfer("n1", world.node("w1")) as transfer:
+    with transfer_from("n1", world.node("w1")) as transfer:
         for name in SERVERS:
             for client in "n1", "w1":
                 world.wait_for_links(client, 3)
@@ -66,7 +63,7 @@ def test_the_lan_stands_in_for_its_client_and_leave_restores_the_routes_by_hand(
     run("n1", "ip route add 198.19.0.0/16 via 10.0.0.11")
     before = kernel_state("n1")
     wait_for("the route by hand works", lambda: ask("n1", worker, TRANSFER_PORT, timeout=1) == f"w1 {N1}")
-    with Transfer("n1", worker) as transfer:
+    with transfer_from("n1", worker) as transfer:
         world.join("n1", "--node-ip", N1)
         wait_for("the device carries it", lambda: "gotunnel0" in run("n1", f"ip route get {worker}"))
         transfer.progress()

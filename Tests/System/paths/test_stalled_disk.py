@@ -4,15 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import TRANSFER_PORT, ask, has_route, run, transfer_from
 
-from node_network.network import TRANSFER_PORT, has_route
-from node_network.transfer import Transfer
 from support.disks import Disk
-from support.enrolled import Site
-from support.hosts import ask, run
-from support.processes import wait_for
-
-from .world import new_world
+from support.processes import new_world
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "cc")]
 SERVERS = ("c1", "c2", "c3")
@@ -22,7 +18,7 @@ MAPPED_PORTS = {"w1": 20_001, "w2": 20_002}
 def join(world, name, servers):
     """With the echo server at a mapped port."""
     exposure = f'{{name: echo, target: "127.0.0.1:{TRANSFER_PORT}", remote_port: {MAPPED_PORTS[name]}}}'
-    Site.drop_in(world.machine(name, "client"), f"links: {servers}, exposures: [{exposure}]")
+    world.machine(name, "client").drop_in(f"links: {servers}, exposures: [{exposure}]")
     world.join(name)
     world.wait_for_links(name, servers)
 
@@ -66,7 +62,7 @@ def wait_until_served(world, worker="w1"):
 
 
 def stream(worker):
-    return Transfer("c3", "127.0.0.1", port=MAPPED_PORTS[worker])
+    return transfer_from("c3", "127.0.0.1", port=MAPPED_PORTS[worker])
 
 
 @contextmanager
@@ -84,7 +80,7 @@ def upgrade_held_by(disk, world, name):
 
 
 def test_a_server_that_has_crashed_serves_before_it_has_written(world, disks):
-    with Transfer("c3", world.node("w1")) as packets, disks["c3"].stalled():
+    with transfer_from("c3", world.node("w1")) as packets, disks["c3"].stalled():
         # The second process finds the same generation on the disk as the first.
         for _ in range(2):
             world.children.kill("c3")
@@ -96,7 +92,7 @@ def test_a_server_that_has_crashed_serves_before_it_has_written(world, disks):
 
 def test_a_server_is_upgraded(world, disks):
     with ExitStack() as stack:
-        transfers = [stack.enter_context(transfer) for transfer in (Transfer("c3", world.node("w1")), stream("w1"))]
+        transfers = [stack.enter_context(transfer) for transfer in (transfer_from("c3", world.node("w1")), stream("w1"))]
         stack.enter_context(disks["c3"].stalled())
         with upgrade_held_by(disks["c3"], world, "c3"):
             # c3 has stopped writing, so only the handoff can tell the new program that w2 is enrolled.
@@ -112,7 +108,7 @@ def test_a_server_is_upgraded(world, disks):
 
 
 def test_a_client_is_upgraded(world, disks):
-    with Transfer("c3", world.node("w1")) as packets, stream("w1") as echo, disks["w1"].stalled():
+    with transfer_from("c3", world.node("w1")) as packets, stream("w1") as echo, disks["w1"].stalled():
         # The client stores this setting.
         world.set_settings("kubernetes: {allow_ports: [9100]}")
         wait_for("w1 admits the port", lambda: "9100" in run("w1", "nft list table inet gotunnel_nodes"))
@@ -127,7 +123,7 @@ def test_a_client_is_upgraded(world, disks):
 
 
 def test_a_server_that_stops_leaves_its_packets_to_the_fallback_route(world, disks):
-    with Transfer("c3", world.node("w1")) as packets, disks["c3"].stalled():
+    with transfer_from("c3", world.node("w1")) as packets, disks["c3"].stalled():
         # cluster.state is waited for without a limit.
         world["c1"].invite("w3")
         disks["c3"].wait_until_needed()

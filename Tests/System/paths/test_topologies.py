@@ -1,18 +1,41 @@
 """The commands of docs/topologies.md."""
 
-import pytest
+import re
+import shlex
 
-from node_network.transfer import Transfer
-from support.hosts import run
+import pytest
+from labkit.manual import code_block
+from tunnelkit import commands
+from tunnelkit.hosts import run, transfer_from
+
+from support.readme import Terminal
 
 pytestmark = pytest.mark.root
+
+
+def follow_manual(world, marker):
+    def enter(host, line):
+        program, *words = shlex.split(line.replace("--kubernetes", f"--kubeconfig {world.directory}/admin.yaml"))
+        if program != "gotunnelctl":
+            return commands.run("sh", "-c", line.replace("/etc/", f"{world.directory}/{host}/etc/"))
+        role = "server" if words[0] in ("init", "invite") else "client"
+        machine = world.machine(f"{host}-client" if (host, role) == ("c1", "client") else host, role, host)
+        if words[0] in ("init", "join"):
+            words += ["--name", host]
+            machine.ctl(*words, "--yes")
+            machine.start()
+        return world.must(machine.name, *words)
+
+    terminal = Terminal(enter)
+    for host, line in re.findall(r"(?m)^(\w+)# (.*)$", code_block("docs/topologies.md", marker)):
+        terminal.enter(host, line)
 
 
 def test_workers_behind_nat(world):
     world.host("c1", "203.0.113.11")
     world.site("router", "198.51.100.11", w1="192.168.1.11", w2="192.168.1.12")
     world.start_kubernetes("c1")
-    world.follow_manual("workers behind NAT")
+    follow_manual(world, "workers behind NAT")
     world.wait_until_direct("w1", "w2")
     with world.cut("router"):
         world.wait_for_links("w1", 0)
@@ -32,11 +55,11 @@ def test_controller_at_home(world):
     world.host("w2", "198.51.100.7")
     world.set_names({"home.example.org": "203.0.113.5"})
     world.start_kubernetes("c1")
-    world.follow_manual("controller at home")
+    follow_manual(world, "controller at home")
     assert 'advertise: "192.168.1.11:17000"' in world["c1"].configuration.read_text()
     for name in "w1", "w2":
         world.wait_until_connected("c1", name)
-    with Transfer("c1", world.node("w2")) as transfer:
+    with transfer_from("c1", world.node("w2")) as transfer:
         run("router", "ip address flush dev eth0", "ip address add 203.0.113.6/24 dev eth0",
             "ip route add default via 203.0.113.1")
         world.set_names({"home.example.org": "203.0.113.6"})
@@ -48,7 +71,7 @@ def test_controllers_that_dial(world):
     world.host("w1", "198.51.100.7")
     world.host("w2", "192.0.2.7")
     world.start_kubernetes("c1")
-    world.follow_manual("controllers that dial")
+    follow_manual(world, "controllers that dial")
     world.wait_until_connected("c1", "w1")
     world.wait_until_direct("w1", "w2")
     with world.cut("router"):
@@ -60,5 +83,5 @@ def test_everyone_behind_nat(world):
     world.site("home", "198.51.100.11", c1="192.168.1.11")
     world.site("office", "192.0.2.11", w1="192.168.7.11")
     world.start_kubernetes("c1")
-    world.follow_manual("everyone behind NAT")
+    follow_manual(world, "everyone behind NAT")
     world.wait_until_connected("c1", "w1")

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 from tunnelkit.admin import link_programs
+from tunnelkit.commands import attempt
+from tunnelkit.machines import Machine
 from tunnelkit.network import LOOPBACK, free_ports, free_range, is_listening
+from tunnelkit.traffic import Echo
 
 from support import ROOT
-from support.machines import Machine
-from support.processes import attempt
-from support.traffic import Echo
 
 pytestmark = [pytest.mark.platforms, pytest.mark.skipif(platform.machine() != "x86_64", reason="needs an x86-64 machine")]
 

@@ -5,16 +5,14 @@ import socket
 from functools import partial
 
 import pytest
-from tunnelkit.admin import output_of
+from tunnelkit.commands import TIMEOUT
+from tunnelkit.hosts import KUBELET_PORT, PORT, ask, assert_answers, connect, run
 from tunnelkit.kubeapi import NODES
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.topology import INTERNET
+from tunnelkit.traffic import assert_same_bytes
 
-from support.hosts import PORT, ask, assert_answers, connect, run
-from support.namespaces import network_namespace
-from support.processes import TIMEOUT
-from support.traffic import assert_same_bytes
-
-from .network import CLUSTER_IP, HOSTS, KUBELET_PORT, NODE_PORT, address, assert_pod_reaches_pod, pod
-from .site import CLIENTS, SERVERS
+from .world import CLIENTS, CLUSTER_IP, HOSTS, NODE_PORT, SERVERS, address, assert_pod_reaches_pod, pod
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("site")]
 
@@ -49,7 +47,7 @@ def test_pod_sees_a_servers_host_as_the_gateway():
 
 
 def test_pod_sees_the_caller_of_a_node_port_as_the_gateway():
-    assert_answers("lan", address("w1"), f"w2-pod {pod('w1', 1)}", NODE_PORT)
+    assert_answers(INTERNET, address("w1"), f"w2-pod {pod('w1', 1)}", NODE_PORT)
 
 
 @pytest.mark.parametrize(
@@ -71,18 +69,18 @@ def test_connection_to_a_servers_pod_gateway_is_reset():
 def test_stream_is_listed(site, host):
     with connect("w1-pod", pod("c1")) as connection:
         connection.recv(100)
-        listed = [(row["kind"], row["source"], row["target"]) for row in site.admin(host).get_json("/v1/streams")]
+        listed = [(row["kind"], row["source"], row["target"]) for row in site[host].admin.get_json("/v1/streams")]
         assert ("pod", f"{pod('w1')}:{connection.getsockname()[1]}", f"{pod('c1')}:{PORT}") in listed
 
 
 def test_routes_are_counted(site):
     # Two podCIDRs and a kubelet for each Node on the other side.
-    assert site.admin("w1").counter("gotunnel_pod_routes") == 12
-    assert site.admin("c1").counter("gotunnel_pod_routes") == 6
+    assert site["w1"].admin.counter("gotunnel_pod_routes") == 12
+    assert site["c1"].admin.counter("gotunnel_pod_routes") == 6
 
 
 def test_connections_are_counted(site):
-    counted = partial(site.admin("w1").counter, "gotunnel_pod_connections_total")
+    counted = partial(site["w1"].admin.counter, "gotunnel_pod_connections_total")
     before = counted()
     assert_pod_reaches_pod("w1", "c1")
     assert counted() - before == 4
@@ -93,7 +91,7 @@ def test_connections_survive_an_upgrade(site, host):
     connections = [connect(f"{source}-pod", pod(target)) for source, target in (("w1", "w2"), ("w1", "c1"), ("c1", "w1"))]
     for connection in connections:
         connection.recv(100)
-    output_of([site.programs / "gotunnelctl", "upgrade", "--socket", site.admin(host).path])
+    site.upgrade(host)
     for connection in connections:
         with connection, connection.makefile("rb") as reader:
             connection.sendall(data := random.randbytes(100_000))
@@ -104,7 +102,7 @@ def test_connections_survive_an_upgrade(site, host):
 
 def test_rules_follow_sites_and_nodes_that_come_and_go(site):
     for host in CLIENTS:
-        site.put_node(host, "branch")
+        site.put_node_with_pods(host, "branch")
     site.wait_for_route("w1", "w2", "cni")
     assert_pod_reaches_pod("w1", "c1")
     # This datagram is masqueraded towards the default route, and conntrack remembers that.
@@ -114,7 +112,7 @@ def test_rules_follow_sites_and_nodes_that_come_and_go(site):
         api.delete(NODES, "w2")
     for host in ("w1", "c1"):
         site.wait_for_route(host, "w2", None)
-    site.put_node("w2")
+    site.put_node_with_pods("w2")
     site.wait_for_pod("w1", "w2")
     site.wait_for_pod("c1", "w2")
     with stale:
@@ -139,7 +137,7 @@ class TestKilledServer:
     @pytest.fixture(scope="class", autouse=True)
     def kill_c1(self, site):
         run("w1", f"ip route del unreachable {address('c2')}")
-        site.wait("w1 has two links", lambda: site.admin("w1").get_json("/v1/status")["sessions"]["linked"] == 2)
+        site.wait("w1 has two links", lambda: site["w1"].admin.get_json("/v1/status")["sessions"]["linked"] == 2)
         site.children.kill("c1")
 
     def test_another_server_takes_over(self, site):
@@ -149,7 +147,7 @@ class TestKilledServer:
 
     def test_no_rule_or_route_is_left(self, site):
         assert leftovers("c1")
-        site.start("c1", has_pod_network=False)
+        site.start("c1", "pod_network: false")
         site.wait("a start without pod_network has removed them", lambda: not leftovers("c1"))
         for hosts in (CLIENTS, SERVERS):
             assert site.children.stop_together(list(hosts)) == dict.fromkeys(hosts, 0)

@@ -2,30 +2,28 @@
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import attempt, wait_for
+from tunnelkit.hosts import ask, run
 from tunnelkit.kubeapi import NODES
+from tunnelkit.namespaces import network_namespace
 
-from support.hosts import ask, run
-from support.namespaces import network_namespace
-from support.processes import attempt, wait_for
-
-from .network import address, pod
+from .world import address, pod
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("site")]
 
 
 def routes(site, host):
-    return {row["destination"]: row for row in site.admin(host).get_json("/v1/routes") or [] if row["kind"] == "pod_network"}
+    return {row["destination"]: row for row in site[host].routes("pod_network")}
 
 
 def doctor(site, host):
     with network_namespace(host):
-        command = [site.programs / "gotunnelctl", "doctor", "--timeout", 1, "--config", site.directory / f"{host}.yaml"]
+        command = [site.programs / "gotunnelctl", "doctor", "--timeout", 1, "--config", site[host].configuration]
         return attempt(*command, timeout=120).stdout
 
 
 def put(site, name, pod_cidrs):
-    for api in site.apis:
-        api.put(NODES, kubeapi.node(name, address("w2") if name == "w2" else "192.0.2.99") | {"spec": {"podCIDRs": pod_cidrs}})
+    site.put(NODES, kubeapi.node(name, address("w2") if name == "w2" else "192.0.2.99") | {"spec": {"podCIDRs": pod_cidrs}})
 
 
 def delete(site, name):
@@ -47,7 +45,7 @@ def test_nothing_is_routed(site):
     assert "no pods are routed" in doctor(site, "w2")
     put(site, "w2", [])
     wait_for_reason(site, "w2", "pods", "podCIDR")
-    site.put_node("w2")
+    site.put_node_with_pods("w2")
     site.wait_for_pod("w2", "c2")
 
 
@@ -70,14 +68,14 @@ def test_refused_pod_cidr(site, pod_cidr, host, words):
 def test_connections_to_one_node_are_reset(site, is_running):
     site.children.stop("w2")
     if is_running:
-        site.start("w2", has_pod_network=False)
-        site.wait("w2 is ready", site.admin("w2").is_ready)
+        site.start("w2", "pod_network: false")
+        site.wait("w2 is ready", site["w2"].admin.is_ready)
     site.wait("connections are reset", lambda: ask("w1-pod", pod("w2"), timeout=1) == "ConnectionResetError")
     if is_running:
         site.children.stop("w2")
     else:
         assert "not running" in doctor(site, "w2")
-    site.start("w2")
+    site.start("w2", "pod_network: true")
     site.wait_for_pod("w1", "w2")
 
 

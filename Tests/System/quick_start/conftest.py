@@ -1,9 +1,9 @@
 import platform
 
 import pytest
+from tunnelkit.commands import attempt
 
 from support import ROOT
-from support.processes import attempt
 from support.readme import Terminal
 from support.sandbox import systemd_sandbox
 
@@ -26,7 +26,6 @@ def sandbox(request, debs):
         sandbox.run("ip", "address", "add", "203.0.113.11/32", "dev", "lo")
         sandbox.run("mkdir", "-p", "/var/cache/apt/archives/partial", "/var/log/apt")
         # Indexing the manual pages takes longer than the tests.
-        sandbox.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)
         yield sandbox
 
 

@@ -4,9 +4,10 @@ import json
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import wait_for
 from tunnelkit.network import LOOPBACK
 
-from support.processes import temporary_directory, wait_for
+from support.processes import temporary_directory
 from support.readme import readme_commands
 from support.ssh import install_key, make_key, start_sshd
 

@@ -1,12 +1,15 @@
 """Machines whose faults doctor is asked about."""
 
+import os
 import re
 
-from support.enrolled import Site
-from support.processes import run, wait_for
+from tunnelkit.commands import run, wait_for
+from tunnelkit.topology import INTERNET, Topology, lan_of
+
+from support.enrolled import LoopbackCluster
 
 
-class Clinic(Site):
+class Clinic(LoopbackCluster):
     def set_up(self, *options):
         """Three controllers and a worker. The options are for `init`."""
         self.c1, self.c2, self.c3 = self.controller("c1", *options), self.controller("c2"), self.controller("c3")
@@ -53,20 +56,21 @@ class RoutedClinic(Clinic):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.hosts = {}
+        self.topology = Topology()
+        self.topology.adopt(INTERNET, os.getpid())
         run("sysctl", "-w", "net.ipv4.ip_forward=1")
 
     def host(self, name):
-        return self.hosts[name]
+        return self.topology.addresses[name]
+
+    def nft(self, command):
+        """On the router. A machine's name stands for the device that leads to it."""
+        run("nft", re.sub(r"\b[cw]\d\b", lambda name: lan_of(self.host(name[0])), command))
 
     def machine(self, name, role):
-        network = f"10.0.{len(self.hosts)}"
-        self.hosts[name] = f"{network}.2"
-        ip(f"netns add {name}", f"link add {name} up type veth peer name eth0 netns {name}",
-           f"address add {network}.1/24 dev {name}", f"-n {name} link set lo up", f"-n {name} link set eth0 up",
-           f"-n {name} address add {network}.2/24 dev eth0", f"-n {name} route add default via {network}.1")
+        self.topology.host(name, f"10.0.{len(self.topology.addresses)}.2")
         machine = super().machine(name, role)
-        machine.launcher = ["nsenter", f"--net=/run/netns/{name}"]
+        machine.launcher = self.topology.launcher(name)
         return machine
 
 

@@ -1,6 +1,5 @@
 import pytest
-
-from support.namespaces import private_namespaces
+from tunnelkit.namespaces import private_namespaces
 
 from .clinic import Clinic
 

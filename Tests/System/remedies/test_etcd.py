@@ -3,8 +3,7 @@
 import json
 
 import pytest
-
-from support.processes import run, wait_for
+from tunnelkit.commands import run, wait_for
 
 from .clinic import RoutedClinic
 
@@ -69,8 +68,8 @@ def test_lost_leader_and_then_lost_quorum(clinic, etcd):
 
 
 def test_server_that_is_cut_off_from_etcd(clinic):
-    run("nft", "table ip fault { chain input { type filter hook input priority 0; iif c2 drop; }; }")
+    clinic.nft("table ip fault { chain input { type filter hook input priority 0; iif c2 drop; }; }")
     clinic.finding(clinic.c2, "fault quorum", "etcd is unavailable", "the network between it and this server")
     clinic.assert_only("fault quorum .*check etcd's health")
-    run("nft", "delete table ip fault")
+    clinic.nft("delete table ip fault")
     clinic.assert_healthy()

@@ -4,13 +4,11 @@ import socket
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.kubeapi import NODES, SERVICES, SLICES, FakeAPI, request_egress
+from tunnelkit.namespaces import network_namespace
 from tunnelkit.network import LOOPBACK, make_certificate
-
-from support import TIMEOUT
-from support.namespaces import network_namespace
-from support.processes import wait_for
-from support.traffic import Echo
+from tunnelkit.traffic import Echo
 
 from .clinic import RoutedClinic, ip
 
@@ -43,11 +41,11 @@ class Cluster(RoutedClinic):
 
     def make_w2_a_node(self):
         self.w2.stop()
-        self.drop_in(self.w2, NODE)
+        self.w2.drop_in(NODE)
         self.w2.start()
 
     def configure(self, egress=""):
-        self.drop_in(self.c1, f"""kubernetes: {{kubeconfig: {self.kubeconfig}}}, egress: {{socket: {self.socket}, {egress}}},
+        self.c1.drop_in(f"""kubernetes: {{kubeconfig: {self.kubeconfig}}}, egress: {{socket: {self.socket}, {egress}}},
             services: {{apiserver: {{targets: ["{LOOPBACK}:6443"]}}}}""")
         self.c1.stop()
         self.c1.start()

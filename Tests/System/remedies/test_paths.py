@@ -1,15 +1,15 @@
 """The faults of the chaos harness that doctor sees only as missing answers. It must not blame anything else for them."""
 
-import os
 import signal
 import threading
 from contextlib import contextmanager
 
 import pytest
+from tunnelkit.commands import run, wait_for
+from tunnelkit.namespaces import private_namespaces
+from tunnelkit.topology import INTERNET
 
-from support import ROOT
-from support.namespaces import private_namespaces
-from support.processes import run, supervised, temporary_directory, wait_for
+from support.processes import supervised, temporary_directory
 
 from .clinic import RoutedClinic, ip
 
@@ -30,7 +30,6 @@ SYMPTOMS = [
 @pytest.fixture(scope="module")
 def shared_clinic(programs):
     with private_namespaces(), temporary_directory() as directory, supervised(directory) as children:
-        run("cc", "-O2", "-o", directory / "link", ROOT / "bench/link.c")
         yield RoutedClinic(directory, programs, children).set_up()
 
 
@@ -40,14 +39,14 @@ def clinic(shared_clinic):
 
 
 @contextmanager
-def dropping(*rules):
+def dropping(clinic, *rules):
     """The router drops these packets."""
     chain = "".join(f"{rule} drop; " for rule in rules)
-    run("nft", f"table ip fault {{ chain forward {{ type filter hook forward priority 0; {chain}}}; }}")
+    clinic.nft(f"table ip fault {{ chain forward {{ type filter hook forward priority 0; {chain}}}; }}")
     try:
         yield
     finally:
-        run("nft", "delete table ip fault")
+        clinic.nft("delete table ip fault")
 
 
 @contextmanager
@@ -76,7 +75,7 @@ def alternating(begin, end, seconds, pause):
     pytest.param(["oif w1"], ["w1"], id="worker-cut-off"),
 ])
 def test_cut(clinic, rules, asked):
-    with dropping(*rules):
+    with dropping(clinic, *rules):
         for name in asked:
             clinic.finding(getattr(clinic, name), " port ", CUT)
         clinic.assert_only(*SYMPTOMS)
@@ -84,7 +83,7 @@ def test_cut(clinic, rules, asked):
 
 
 def test_server_that_cannot_tell_whether_a_worker_is_off(clinic):
-    with dropping("iif c3", "oif c3"):
+    with dropping(clinic, "iif c3", "oif c3"):
         clinic.finding(clinic.c3, "warning workers", "may be linked to c1, c2")
         clinic.assert_only(*SYMPTOMS)
     clinic.assert_healthy()
@@ -93,7 +92,7 @@ def test_server_that_cannot_tell_whether_a_worker_is_off(clinic):
 def test_server_that_cannot_reach_the_leader(clinic):
     leader = clinic.c1.ctl("status")["leader"]
     lonely, between = (machine for machine in clinic.controllers if machine.name != leader)
-    with dropping(f"iif {leader} oif {lonely.name}", f"iif {lonely.name} oif {leader}"):
+    with dropping(clinic, f"iif {leader} oif {lonely.name}", f"iif {lonely.name} oif {leader}"):
         clinic.finding(lonely, "fault quorum", "no leader", "reaches the leader")
         clinic.run(between, "cluster", "transfer", between.name)
         wait_for("it has a leader again", lambda: lonely.ctl("status")["leader"] == between.name)
@@ -101,8 +100,8 @@ def test_server_that_cannot_reach_the_leader(clinic):
 
 
 def test_flapping_link(clinic):
-    with dropping(), alternating(
-            lambda: run("nft", "add rule ip fault forward oif w1 drop"), lambda: run("nft", "flush table ip fault"), 0.7, 0.7):
+    with dropping(clinic), alternating(
+            lambda: clinic.nft("add rule ip fault forward oif w1 drop"), lambda: clinic.nft("flush table ip fault"), 0.7, 0.7):
         clinic.assert_only(*SYMPTOMS)
     clinic.assert_healthy()
 
@@ -114,12 +113,10 @@ def test_flapping_link(clinic):
     pytest.param(0.03, 0, 0, SLOW, id="rate"),
 ])
 def test_bad_line(clinic, mbit, delay_ms, loss_percent, words):
-    """bench/link.c is the worker's line, because not every kernel has netem. Its routes end with it."""
-    ends = ["/run/netns/w1:10.1.0.2", f"/proc/{os.getpid()}/ns/net:10.1.0.1"]
-    clinic.children.start("line", [clinic.directory / "link", *ends, mbit, delay_ms, 100_000, loss_percent, 1])
+    """The routes end with the line."""
+    ends = {"w1": "10.1.0.2", INTERNET: "10.1.0.1"}
+    clinic.topology.line(clinic.children, "line", ends, mbit, 2 * delay_ms, 100_000, loss_percent)
     try:
-        wait_for("the line is up", lambda: "ready" in clinic.children.log_tail("line"))
-        clinic.children.log_path("line").unlink()
         ip(f"-n w1 route add 10.0.0.0/16 dev cable src {clinic.host('w1')}", f"route add {clinic.host('w1')}/32 dev cable")
         if words:
             clinic.finding(clinic.w1, " port ", words)
@@ -130,7 +127,7 @@ def test_bad_line(clinic, mbit, delay_ms, loss_percent, words):
 
 
 def test_path_that_drops_large_packets(clinic):
-    with dropping("iif w1 meta length > 1400", "oif w1 meta length > 1400"):
+    with dropping(clinic, "iif w1 meta length > 1400", "oif w1 meta length > 1400"):
         clinic.finding(clinic.w1, " mtu ", "ip link set DEVICE mtu 1400")
         ip("-n w1 link set eth0 mtu 1400")
         clinic.assert_healthy()
@@ -150,8 +147,8 @@ def test_reset_links(clinic):
         return clinic.w1.ctl("status")["sessions"]["resumes"]
 
     before = resumes()
-    for name in clinic.hosts:
-        run("ss", "--net", name, "--tcp", "--kill", "state", "established")
+    for name in clinic.topology.addresses:
+        run(*clinic.topology.launcher(name), "ss", "--tcp", "--kill", "state", "established")
     wait_for("the worker has resumed", lambda: resumes() > before)
     clinic.assert_healthy()
 
@@ -160,7 +157,7 @@ def test_ring(clinic):
     """It comes last, because it adds two servers."""
     clinic.machines += [clinic.controller("c4"), clinic.controller("c5")]
     pairs = [("c1", "c3"), ("c1", "c4"), ("c2", "c4"), ("c2", "c5"), ("c3", "c5")]
-    with dropping(*(f"iif {{ {one}, {other} }} oif {{ {one}, {other} }}" for one, other in pairs)):
+    with dropping(clinic, *(f"iif {{ {one}, {other} }} oif {{ {one}, {other} }}" for one, other in pairs)):
         for name in ("c3", "c4"):
             clinic.finding(clinic.c1, f" port {clinic.host(name)}", CUT)
         clinic.assert_only(*SYMPTOMS)

@@ -9,10 +9,10 @@ import subprocess
 
 import pytest
 from tunnelkit.admin import make_token
+from tunnelkit.commands import attempt, run, wait_for
 from tunnelkit.network import LOOPBACK, free_ports
 
 from support import ROOT
-from support.processes import attempt, run, wait_for
 
 from .clinic import Clinic
 
@@ -64,7 +64,7 @@ def test_server_that_is_gone_for_good(clinic):
 
 def test_server_that_has_moved(clinic):
     clinic.c1.stop()
-    clinic.c1.setup_command("readdress", "--advertise", f"{LOOPBACK}:{free_ports(1)[0]}")
+    clinic.c1.ctl("readdress", "--advertise", f"{LOOPBACK}:{free_ports(1)[0]}")
     clinic.c1.start()
     clinic.assert_healthy()
 
@@ -210,7 +210,7 @@ def test_state_file_of_another_version(clinic):
 @pytest.mark.parametrize("keeps_the_new_name", [False, True])
 def test_renamed_server(clinic, keeps_the_new_name):
     clinic.c3.stop()
-    renaming = clinic.drop_in(clinic.c3, "name: c4")
+    renaming = clinic.c3.drop_in("name: c4")
     finding = clinic.finding(clinic.c3, "fault configuration", "set server.name to c3 again", "move this file away")
     assert failed_start(clinic.c3)[0] == 78
     (clinic.c3.state / "cluster.state" if keeps_the_new_name else renaming).unlink()
@@ -294,7 +294,7 @@ def test_copy_of_another_servers_state(clinic):
 def test_two_servers_with_one_name(clinic):
     clinic.c3.stop()
     shutil.rmtree(clinic.c3.state)
-    wrong = clinic.drop_in(clinic.c3, "name: c2")
+    wrong = clinic.c3.drop_in("name: c2")
     clinic.c3.start()
     clinic.finding(clinic.c1, "fault identity", "also called c2", "its own name")
     clinic.c3.stop()
@@ -323,11 +323,11 @@ def test_server_of_another_cluster(clinic):
 
 def test_policies_that_differ(clinic):
     keys = 'clients: {"w*": {}}'
-    clinic.drop_in(clinic.c2, keys)
+    clinic.c2.drop_in(keys)
     clinic.run(clinic.c2, "reload")
     clinic.finding(clinic.c1, "warning policy", "make the files agree and reload")
     for machine in (clinic.c1, clinic.c3):
-        clinic.drop_in(machine, keys)
+        machine.drop_in(keys)
         clinic.run(machine, "reload")
     clinic.assert_healthy()
 

@@ -7,17 +7,15 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import TIMEOUT, attempt, run, wait_for
 from tunnelkit.network import LOOPBACK, free_ports
-
-from support import TIMEOUT
-from support.processes import attempt, run, wait_for
-from support.traffic import Echo
+from tunnelkit.traffic import Echo
 
 pytestmark = pytest.mark.root
 
 
 def reload_with(clinic, machine, keys):
-    clinic.drop_in(machine, keys, "carried")
+    machine.drop_in(keys, "carried")
     clinic.attempt(machine, "reload")
 
 
@@ -76,7 +74,7 @@ def test_two_copies_of_one_installation(clinic):
     clone.start()
     clinic.finding(clinic.w1, "fault daemon", "another process with this client's state directory")
     clone.stop()
-    clone.setup_command("leave", "--keep-token", "--yes")
+    clone.ctl("leave", "--keep-token", "--yes")
     clone.set_up("join", clinic.c1.invite("clone"))
     clinic.machines.append(clone)
     clinic.assert_healthy()
@@ -89,7 +87,7 @@ def forward(clinic):
         clinic.w1.stop()
         for machine in clinic.controllers:
             reload_with(clinic, machine, server)
-        clinic.drop_in(clinic.w1, f'forwards: [{{listen: "{LOOPBACK}:{port}", service: web}}], {client}', "carried")
+        clinic.w1.drop_in(f'forwards: [{{listen: "{LOOPBACK}:{port}", service: web}}], {client}', "carried")
         clinic.w1.start()
         wait_for("w1 is ready", clinic.w1.admin.is_ready)
         return port
@@ -157,7 +155,7 @@ def one_listener(clinic):
     """The controllers share a network, in which only one can listen on each address."""
     for number, machine in enumerate(clinic.controllers, 1):
         machine.stop()
-        clinic.drop_in(machine, f"exposures: {{bind: 127.0.0.{number}}}")
+        machine.drop_in(f"exposures: {{bind: 127.0.0.{number}}}")
         machine.start()
     return clinic
 

@@ -1,12 +1,14 @@
 """One controller and one worker, each with a systemd, an sshd and the sudo user `ops`."""
 
-import json
 import subprocess
 from contextlib import ExitStack, contextmanager
 
-from support import TIMEOUT
-from support.processes import run, temporary_directory, wait_for
-from support.sandbox import systemd_sandbox
+from tunnelkit.commands import TIMEOUT, wait_for
+from tunnelkit.namespaces import private_namespaces
+from tunnelkit.topology import Topology
+
+from support.processes import temporary_directory
+from support.sandbox import installed_machine
 from support.ssh import make_key
 
 ADDRESSES = {"c1": "203.0.113.11", "w1": "203.0.113.21"}
@@ -15,20 +17,16 @@ AS_USER = ["setpriv", "--reuid=ops", "--regid=ops", "--init-groups", "--reset-en
 LOGIN = [*AS_USER, "sudo", "gotunnelctl", "ssh", "w1"]
 
 
-def ctl(machine, *arguments):
-    return json.loads(machine.run("gotunnelctl", *arguments, "--json", timeout=90))
-
-
 class Fleet:
     def __init__(self, c1, w1):
         self.c1 = c1
         self.w1 = w1
 
     def invite(self, *arguments):
-        return ctl(self.c1, "invite", "w1", *arguments)["invitation"]
+        return self.c1.ctl("invite", "w1", *arguments)["invitation"]
 
     def enrolled(self):
-        return ctl(self.c1, "enrolment", "list")["workers"]
+        return self.c1.ctl("enrolment", "list")["workers"]
 
     def type(self, line):
         """What a line prints in a login through the tunnel, which must outlast it."""
@@ -50,14 +48,9 @@ class Fleet:
         wait_for("the worker is reachable", lambda: self.type("hostname") == "w1\n")
 
 
-def _prepare(machine, name, debs, key):
-    machine.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)
+def _add_user(machine, key):
     machine.path("/run/key").write_text(key[0])
     machine.run("sh", "-ec", f"""
-        hostname {name}; echo 127.0.0.1 localhost {name} > /etc/hosts
-        ip address add {ADDRESSES[name]}/24 dev eth0; ip link set eth0 up
-        dpkg --force-unsafe-io --install {debs}/gotunnel-common_*.deb \
-            {debs}/gotunnel-{"server" if name == "c1" else "client"}_*.deb
         useradd --user-group --home-dir {HOME} --password '*' ops; echo 'ops ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ops
         mkdir -p {HOME}/.ssh /run/sshd; cd {HOME}/.ssh; chmod 600 /run/key; cp /run/key id_ed25519
         echo '{key[1]}' > authorized_keys; echo '* {key[1]}' > known_hosts; chown -R ops: {HOME}
@@ -67,11 +60,10 @@ def _prepare(machine, name, debs, key):
 
 @contextmanager
 def installed_fleet(debs):
-    with temporary_directory() as directory, ExitStack() as stack:
-        machines = {name: stack.enter_context(systemd_sandbox("--writable", "--bind", debs)) for name in ADDRESSES}
-        with machines["c1"].network():
-            run("ip", "link", "add", "eth0", "type", "veth", "peer", "eth0", "netns", machines["w1"].init)
-        key = make_key(directory)
-        for name, machine in machines.items():
-            _prepare(machine, name, debs, key)
-        yield Fleet(**machines)
+    with temporary_directory() as directory, private_namespaces(), ExitStack() as stack:
+        topology, key = Topology(), make_key(directory)
+        c1 = stack.enter_context(installed_machine(topology, debs, "c1", ADDRESSES["c1"], "server"))
+        w1 = stack.enter_context(installed_machine(topology, debs, "w1", ADDRESSES["w1"], "client"))
+        for machine in c1, w1:
+            _add_user(machine, key)
+        yield Fleet(c1, w1)

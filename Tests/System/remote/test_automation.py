@@ -6,7 +6,7 @@ import pytest
 import yaml
 from labkit.manual import code_block
 
-from .fleet import ADDRESSES, AS_USER, HOME, ctl
+from .fleet import ADDRESSES, AS_USER, HOME
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd", "sudo", "ansible-playbook")]
 
@@ -21,16 +21,16 @@ def test_the_playbook_changes_nothing_the_second_time(fleet):
         return dict(re.findall(r"(\w+) +: ok=\d+ +changed=(\d+)", output))
 
     assert changes(f"ansible_host={ADDRESSES['w1']}") == {"c1": "1", "w1": "2"}
-    before = ctl(fleet.c1, "enrolment", "list")
+    before = fleet.c1.ctl("enrolment", "list")
     through_the_tunnel = """ansible_ssh_common_args='-o "ProxyCommand=sudo gotunnelctl connect %h ssh"'"""
     assert changes(through_the_tunnel) == {"c1": "0", "w1": "0"}
-    assert ctl(fleet.c1, "enrolment", "list") == before
+    assert fleet.c1.ctl("enrolment", "list") == before
 
 
 def test_the_files_and_commands_for_cloud_init(fleet):
-    ctl(fleet.c1, "init", "--advertise", ADDRESSES["c1"])
-    ctl(fleet.w1, "leave")
-    invitation = ctl(fleet.c1, "invite", "w*", "--uses", 10, "--ephemeral", "30m")["invitation"]
+    fleet.c1.ctl("init", "--advertise", ADDRESSES["c1"])
+    fleet.w1.ctl("leave")
+    invitation = fleet.c1.ctl("invite", "w*", "--uses", 10, "--ephemeral", "30m")["invitation"]
     snippet = yaml.safe_load(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
     for file in snippet["write_files"]:
         fleet.w1.path(file["path"]).write_text(file["content"])

@@ -6,19 +6,18 @@ import shutil
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import wait_for
 
-from support.processes import wait_for
-
-from .fleet import ADDRESSES, AS_USER, HOME, ctl
+from .fleet import ADDRESSES, AS_USER, HOME
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd", "sudo")]
 
 
 @pytest.fixture(scope="module", autouse=True)
 def joined(fleet):
-    ctl(fleet.c1, "init", "--advertise", ADDRESSES["c1"])
-    ctl(fleet.c1, "service", "add", "web", 22)
-    ctl(fleet.w1, "join", fleet.invite(), "--expose", 22)
+    fleet.c1.ctl("init", "--advertise", ADDRESSES["c1"])
+    fleet.c1.ctl("service", "add", "web", 22)
+    fleet.w1.ctl("join", fleet.invite(), "--expose", 22)
 
 
 def stored_token(fleet):
@@ -99,14 +98,14 @@ def test_token_replacement_killed_at_each_step(fleet):
 def test_a_second_cluster(fleet):
     init = ["init", "--root", "/run/b", "--advertise", f"{ADDRESSES['c1']}:17001"]
     socket = ["--socket", "/run/b/run/gotunnel/server.sock"]
-    fleet.c1.run("systemd-run", *ctl(fleet.c1, *init)["start_command"].split())
-    invitation = wait_for("it has a leader", lambda: ctl(fleet.c1, "invite", "w1", *socket))["invitation"]
+    fleet.c1.run("systemd-run", *fleet.c1.ctl(*init)["start_command"].split())
+    invitation = wait_for("it has a leader", lambda: fleet.c1.ctl("invite", "w1", *socket))["invitation"]
     assert "start gotunnel-client@b" in fleet.type(f"sudo gotunnelctl join {invitation} --instance b --expose 22")
     assert fleet.c1.run(*AS_USER, "sudo", "gotunnelctl", *socket, "ssh", "w1", "hostname") == "w1\n"
     assert ":17001" in fleet.type("sudo gotunnelctl status --instance b")
     assert ":17001" not in fleet.type("sudo gotunnelctl status")
     fleet.type("sudo gotunnelctl leave --instance b")
-    assert ctl(fleet.c1, "workers", *socket) == []
+    assert fleet.c1.ctl("workers", *socket) == []
     assert fleet.type("sudo find /etc/gotunnel /var/lib/gotunnel -type f -path '*-b*'") == ""
 
 

@@ -8,12 +8,11 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run, transfer_from
 from tunnelkit.processes import anonymous_memory_bytes
 
-from node_network.transfer import Transfer
-from paths.world import new_world
-from support.hosts import run
-from support.processes import wait_for
+from support.processes import new_world
 from support.trend import late_slope
 
 pytestmark = pytest.mark.root
@@ -64,7 +63,7 @@ def play_round(world, number):
     world["c1"].ctl("revoke", name)
     wait_for("w1 has closed the link", lambda: not world.is_direct("w1", name))
     world[name].stop()
-    world[name].setup_command("leave", "--keep-token", "--yes")
+    world[name].ctl("leave", "--keep-token", "--yes")
     victim = VICTIMS[number % len(VICTIMS)]
     world.children.kill(victim)
     world[victim].start()
@@ -98,7 +97,7 @@ def settled_usage(world):
 def test_nothing_adds_up(programs, report):
     with new_world(programs) as world, ExitStack() as stack:
         set_up(world)
-        transfers = [stack.enter_context(Transfer(source, world.node(target), count=1)) for source, target in TRANSFERS]
+        transfers = [stack.enter_context(transfer_from(source, world.node(target), count=1)) for source, target in TRANSFERS]
         rounds = itertools.count()
         for _ in VICTIMS:
             play_round(world, next(rounds))
@@ -111,7 +110,7 @@ def test_nothing_adds_up(programs, report):
             for name, samples in memory.items():
                 samples.append(anonymous_memory_bytes(world.children.process(name)))
         after = settled_usage(world)
-    megabytes = sum(transfer.rounds[0] * transfer.size for transfer in transfers) / 1e6
+    megabytes = sum(transfer.echoed_bytes for transfer in transfers) / 1e6
     report(f"{next(rounds)} joins, revocations and kills; {megabytes:.0f} MB echoed; longest pause {pause:.1f} s")
     changes = [(name, before[name], after[name]) for name in before]
     for name, old, new in changes:

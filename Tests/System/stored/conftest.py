@@ -4,18 +4,19 @@ import time
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import run
+from tunnelkit.namespaces import private_namespaces
 
-from support.namespaces import private_namespaces
-from support.processes import run, supervised
+from support.processes import supervised
 
-from .site import CHECKED_AT, MACHINES, RECORDINGS, WORK, Site
+from .recording import CHECKED_AT, MACHINES, RECORDINGS, WORK, Recording
 
 
 @pytest.fixture
 def site(programs):
     with private_namespaces(), supervised(WORK) as children:
         MACHINES.mkdir(parents=True)
-        yield Site(programs, children)
+        yield Recording(programs, children)
 
 
 @pytest.fixture

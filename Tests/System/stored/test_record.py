@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 from tunnelkit import kubeapi
+from tunnelkit.commands import run
 from tunnelkit.network import LOOPBACK, make_certificate
 
 from support import GOLDEN
-from support.processes import run, version_of
+from support.processes import version_of
 
-from .site import (
+from .recording import (
     API_PORT,
     CHECKED_AT,
     DYNAMIC,

@@ -5,13 +5,12 @@ import shutil
 from hashlib import sha256
 
 import pytest
+from tunnelkit import hosts
+from tunnelkit.commands import attempt, wait_for
+from tunnelkit.namespaces import network_namespace
 from tunnelkit.network import LOOPBACK, is_listening
 
-from support import hosts
-from support.namespaces import network_namespace
-from support.processes import attempt, wait_for
-
-from .site import (
+from .recording import (
     FIXED,
     FIXED_PORT,
     FORWARD_PORT,
@@ -40,14 +39,14 @@ def is_offline_node(server):
 def repeat_setup(site, machine):
     """The command recognises the files as its own, and keeps the credential."""
     secrets = {file: file.read_bytes() for file in (machine.root / "etc/gotunnel/secrets").iterdir()}
-    answer = machine.setup_command(*site.commands[machine.name], "--name", machine.name)
+    answer = machine.ctl(*site.commands[machine.name], "--name", machine.name)
     assert answer["running"], f"{machine.name} does not run: {answer}"
     assert all(file.read_bytes() == content for file, content in secrets.items()), f"{machine.name} has other secrets"
 
 
 def leave(worker, keeping):
     """The checksum in the setup record tells whether the configuration was edited, and so has to be kept."""
-    worker.setup_command("leave")
+    worker.ctl("leave")
     files = [path.name for path in (worker.root / "etc").rglob("*") if path.is_file()]
     assert files == keeping, worker.name
 
@@ -65,7 +64,7 @@ def test_cluster_continues(site, recording):
     c1.wait("the voters elect a leader", lambda: c1.ctl("status")["leader"] and c2.ctl("status")["leader"])
 
     edge = site.machine("edge-1")
-    edge.setup_command("join", facts["worker_invitation"], "--name", edge.name)
+    edge.ctl("join", facts["worker_invitation"], "--name", edge.name)
     # One interception for each network namespace.
     edge.configuration.write_text(edge.configuration.read_text().replace("kubernetes: {}", f"exposures: [{FIXED}]"))
     edge.start()
@@ -84,7 +83,7 @@ def test_cluster_continues(site, recording):
 
     for machine in c1, c2, site.proxied, site.exposer, site.node:
         repeat_setup(site, machine)
-    site.machine("c3", "server").setup_command("join", facts["controller_invitation"], "--name", "c3", *listening_at(17004))
+    site.machine("c3", "server").ctl("join", facts["controller_invitation"], "--name", "c3", *listening_at(17004))
     leave(site.exposer, keeping=["client.yaml.saved"])
     site.exposer.stop()
 

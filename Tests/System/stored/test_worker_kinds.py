@@ -3,10 +3,9 @@
 import shutil
 
 import pytest
+from tunnelkit.commands import wait_for
 
-from support.processes import wait_for
-
-from .site import PATHS, RECORDED_AT, node_address, recordings_with, transfer_enrolment, wait_for_enrolment
+from .recording import PATHS, RECORDED_AT, node_address, recordings_with, transfer_enrolment, wait_for_enrolment
 from .worker_kinds import (
     CONTROLLERS,
     EPHEMERAL,
@@ -60,7 +59,7 @@ def test_every_kind_continues(world, facts):
     check_addresses(world, facts)
 
     for name in WORKERS:
-        assert world[name].setup_command(*facts["commands"][name], "--name", name)["running"], name
+        assert world[name].ctl(*facts["commands"][name], "--name", name)["running"], name
     assert {name: world.kubelet_defaults(name).read_text() for name in NODES} == kubelets
 
     world[LATE_DIALLED].set_up("join", facts["dial_invitation"])

@@ -3,14 +3,12 @@
 from dataclasses import dataclass
 
 from tunnelkit.admin import AdminSocket
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import TRANSFER_PORT, ask, run
+from tunnelkit.machines import SETUP_COMMANDS, Machine
+from tunnelkit.world import PORT, World
 
-from node_network.network import TRANSFER_PORT
-from paths.world import PORT, World
-from support.hosts import ask, run
-from support.machines import Machine
-from support.processes import wait_for
-
-from .site import node_address
+from .recording import node_address
 
 CONTROLLERS = ("c1", "c2")
 DIALLED, ORDINARY, NEIGHBOUR, EPHEMERAL, INSTANCE = "dialled", "ordinary", "w1", "pool-1", "w1-staging"
@@ -44,8 +42,8 @@ class Instance(Machine):
     def admin(self):
         return AdminSocket(self.root / f"run/gotunnel-client-{self.instance}/client.sock")
 
-    def setup_command(self, *arguments):
-        return super().setup_command(*arguments, "--instance", self.instance)
+    def attempt(self, *arguments):
+        return super().attempt(*arguments, *(["--instance", self.instance] if arguments[0] in SETUP_COMMANDS else []))
 
 
 class WorkerKinds(World):

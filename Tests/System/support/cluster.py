@@ -2,12 +2,11 @@
 
 from tunnelkit.admin import output_of
 from tunnelkit.cluster import Cluster, ClusterPlan
+from tunnelkit.commands import TIMEOUT
 from tunnelkit.network import free_ports, free_range
 from tunnelkit.plan import ClientPlan, Exposure, Forward
 from tunnelkit.processes import wait_until
-
-from . import TIMEOUT
-from .traffic import Echo
+from tunnelkit.traffic import Echo
 
 
 class MixedCluster(Cluster):

@@ -4,7 +4,7 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
-from .processes import run, wait_for
+from tunnelkit.commands import run, wait_for
 
 
 class Disk:

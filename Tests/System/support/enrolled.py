@@ -2,13 +2,12 @@
 
 import json
 
+from tunnelkit.commands import attempt, wait_for
+from tunnelkit.machines import Machine
 from tunnelkit.network import LOOPBACK, free_ports
 
-from .machines import Machine
-from .processes import attempt, wait_for
 
-
-class Site:
+class LoopbackCluster:
     def __init__(self, directory, programs, children):
         self.directory = directory
         self.programs = programs
@@ -32,17 +31,9 @@ class Site:
 
     def worker(self, name, *options, keys="links: 1"):
         machine = self.machine(name, "client")
-        self.drop_in(machine, keys)
+        machine.drop_in(keys)
         machine.set_up("join", self.controllers[0].invite(name), *options)
         return machine
-
-    @staticmethod
-    def drop_in(machine, keys, name="test"):
-        """Keys in flow style. They apply at the next reload or start."""
-        path = machine.configuration.with_suffix(".d") / f"{name}.yaml"
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"{machine.role}: {{{keys}}}\n")
-        return path
 
     def command(self, machine, *arguments):
         return [str(word) for word in (self.programs / "gotunnelctl", *arguments, "--socket", machine.admin.path)]

@@ -1,62 +1,28 @@
-"""Commands, daemons, and waiting for them."""
+"""Scripts of the checkout, and daemons whose logs a failure shows."""
 
-import os
-import subprocess
 import tempfile
-import time
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import attempt, checked, run
+from tunnelkit.namespaces import private_namespaces
 from tunnelkit.processes import Children
+from tunnelkit.world import World
 
-from . import CANNOT_RUN_HERE, ROOT, TIMEOUT, logs
-
-
-def attempt(*command, timeout=TIMEOUT, env=None, **options):
-    """Runs a command that may fail. `env` is added to the environment."""
-    words = [str(word) for word in command]
-    environment = os.environ | {name: str(value) for name, value in (env or {}).items()}
-    return subprocess.run(
-        words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout, env=environment, **options)
-
-
-def run(*command, **options):
-    """The standard output of a command that has to succeed."""
-    return _output_of(attempt(*command, **options))
+from . import CANNOT_RUN_HERE, ROOT, logs
 
 
 def run_script(name, *arguments, timeout=600, **options):
-    """The same for a script of the checkout. If it cannot run on this machine, the test is skipped."""
+    """The output of a script that has to succeed. If it cannot run on this machine, the test is skipped."""
     result = attempt(ROOT / name, *arguments, timeout=timeout, cwd=ROOT, **options)
     if result.returncode == CANNOT_RUN_HERE:
         pytest.skip(f"{name}: {result.stderr.strip()}")
-    return _output_of(result)
-
-
-def _output_of(result):
-    if result.returncode != 0:
-        raise AssertionError(f"'{' '.join(result.args)}' ended with code {result.returncode}:\n{result.stdout}{result.stderr}")
-    return result.stdout
+    return checked(result)
 
 
 def version_of(programs):
     return run(programs / "gotunnelctl", "--version").splitlines()[0].split()[-1]
-
-
-def wait_for(what, condition, timeout=TIMEOUT):
-    """Polls until `condition` returns something true, and returns that. A failed assertion counts as "not yet"."""
-    deadline = time.monotonic() + timeout
-    while True:
-        failure = None
-        try:
-            if result := condition():
-                return result
-        except AssertionError as error:
-            failure = error
-        if time.monotonic() > deadline:
-            raise AssertionError(f"timed out after {timeout:.0f} s waiting until {what}") from failure
-        time.sleep(0.05)
 
 
 @contextmanager
@@ -74,3 +40,13 @@ def supervised(directory):
 
     with Children(directory) as children, logs.on_failure(tails):
         yield children
+
+
+@contextmanager
+def new_world(programs, kind=World, **options):
+    """Its namespaces, files and processes end with the block."""
+    directory = Path("/run/world")
+    # The lines outlast the daemons, which would otherwise wait in vain for answers to their farewells.
+    with private_namespaces(), Children(directory) as lines, supervised(directory) as children:
+        directory.mkdir(mode=0o700)
+        yield kind(programs, directory, children, lines=lines, **options)

@@ -5,9 +5,9 @@ import shutil
 from pathlib import Path
 
 import pytest
+from tunnelkit.commands import attempt, run
 
 from . import ROOT
-from .processes import attempt, run
 
 COMMITS = {"0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9"}
 

@@ -1,6 +1,6 @@
 """A real sshd in a systemd sandbox, and the configuration with which ssh there logs in to it."""
 
-from .processes import run, wait_for
+from tunnelkit.commands import run, wait_for
 
 
 def make_key(directory):

@@ -1,9 +1,9 @@
 """scripts/check-links."""
 
 import pytest
+from tunnelkit.commands import attempt
 
 from support import ROOT
-from support.processes import attempt
 
 
 @pytest.mark.parametrize(("link", "problem"), [

@@ -5,9 +5,9 @@ from testrunner.execution import Executor
 from testrunner.model import Job, Load, Suite
 from testrunner.report import summarise
 from testrunner.schedule import run_suites
+from tunnelkit.commands import attempt, wait_for
 
 from support import ROOT
-from support.processes import attempt, wait_for
 
 
 def summary(*jobs, timeout=60, may_skip=True):

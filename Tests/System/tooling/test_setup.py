@@ -3,8 +3,9 @@
 import re
 from pathlib import Path
 
+from tunnelkit.commands import attempt, run
+
 from support import ROOT
-from support.processes import attempt, run
 
 
 def test_every_obstacle_is_reported_at_once(directory):

@@ -3,47 +3,52 @@
 import re
 import secrets
 import socket
-import subprocess
 import threading
-from contextlib import suppress
+from collections.abc import Callable
+from pathlib import Path
 
-from tunnelkit.admin import output_of
-
-from . import TIMEOUT
+from . import commands
+from .commands import TIMEOUT
 from .namespaces import network_namespace
+from .traffic import Transfer, echo
 
-PORT = 53
+SSH_PORT, PORT, ETCD_PORT, KUBELET_PORT = 22, 53, 2379, 10250
+TRANSFER_PORT, CLOSED_PORT = 30001, 30002
+"""NodePorts, which the node network's filter admits."""
 
 
-def run(place, *commands):
+def run(place: str | Path, *lines: str) -> str:
     with network_namespace(place):
-        return "".join(output_of(command.split()) for command in commands)
+        return "".join(commands.run(*line.split()) for line in lines)
 
 
-def count_packets(place, hook, match):
+def has_route(host: str, text: str) -> bool:
+    return text in run(host, "ip route")
+
+
+def kernel_state(host: str) -> str:
+    """All that the node network may change."""
+    return run(host, "ip -4 route show table all", "ip -4 rule", "nft list ruleset")
+
+
+def count_packets(place: str, hook: str, match: str) -> Callable[[], int]:
     """Counts the IPv4 packets that match at this nftables hook from now on. Returns what reads the count."""
     table = f"ip count{secrets.token_hex(4)}"
     run(place, f"nft table {table} {{ chain count {{ type filter hook {hook} priority -450 ; {match} counter ; }} ; }}")
-    return lambda: int(re.search(r"counter packets (\d+)", run(place, f"nft list table {table}"))[1])
+    return lambda: int(re.findall(r"counter packets (\d+)", run(place, f"nft list table {table}"))[0])
 
 
-def serve(place, port):
+def serve(place: str, port: int) -> None:
     """Answers each connection and datagram with its own name and the caller's address. A connection is echoed after that."""
-    def banner(caller):
+    def banner(caller: str) -> bytes:
         return f"{place} {caller.removeprefix('::ffff:')}".encode()
 
-    def echo(connection, caller):
-        with suppress(OSError), connection:
-            connection.sendall(banner(caller))
-            while data := connection.recv(65_536):
-                connection.sendall(data)
-
-    def accept():
+    def accept() -> None:
         while True:
             connection, caller = listener.accept()
-            threading.Thread(target=echo, args=(connection, caller[0]), daemon=True).start()
+            threading.Thread(target=echo, args=(connection, banner(caller[0])), daemon=True).start()
 
-    def answer():
+    def answer() -> None:
         while True:
             caller = datagrams.recvfrom(65_536)[1]
             datagrams.sendto(banner(caller[0]), caller)
@@ -56,7 +61,8 @@ def serve(place, port):
         threading.Thread(target=loop, daemon=True).start()
 
 
-def connect(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
+def connect(place: str | Path, host: str, port: int = PORT, kind: int = socket.SOCK_STREAM,
+            timeout: float = TIMEOUT) -> socket.socket:
     with network_namespace(place):
         connection = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)
     connection.settimeout(timeout)
@@ -64,7 +70,7 @@ def connect(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
     return connection
 
 
-def ask(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
+def ask(place: str, host: str, port: int = PORT, kind: int = socket.SOCK_STREAM, timeout: float = TIMEOUT) -> str:
     """Who answers, and whom it sees; or the error."""
     try:
         with connect(place, host, port, kind, timeout) as connection:
@@ -76,16 +82,25 @@ def ask(place, host, port=PORT, kind=socket.SOCK_STREAM, timeout=TIMEOUT):
         return type(error).__name__
 
 
-def assert_answers(place, host, answer, port=PORT):
+def transfer_from(place: str, host: str, port: int = TRANSFER_PORT, count: int = 2, size: int = 8_000) -> Transfer:
+    """To a port of `serve`."""
+    def dial() -> socket.socket:
+        connection = connect(place, host, port)
+        connection.recv(100)
+        return connection
+
+    return Transfer([dial], count, [size])
+
+
+def assert_answers(place: str, host: str, answer: str, port: int = PORT) -> None:
     for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
         assert ask(place, host, port, kind) == answer, f"{kind.name} from {place} to {host}"
 
 
-def assert_saved_ruleset_loads(place):
+def assert_saved_ruleset_loads(place: str) -> None:
     """As nftables.service loads it at boot, before any interface exists."""
     saved = run(place, "nft list ruleset")
     assert "table inet gotunnel" in saved
-    command = ["unshare", "--net", "sh", "-ec", "nft -f -; nft list tables"]
-    booted = subprocess.run(command, input=saved, capture_output=True, text=True, timeout=TIMEOUT)
+    booted = commands.attempt("unshare", "--net", "sh", "-ec", "nft -f -; nft list tables", input=saved)
     assert booted.stderr == ""
     assert sorted(booted.stdout.splitlines()) == sorted(run(place, "nft list tables").splitlines())

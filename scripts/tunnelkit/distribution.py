@@ -3,21 +3,21 @@
 import base64
 import json
 import shlex
+from pathlib import Path
 
-from tunnelkit import kubeapi
-
-from .processes import run
+from . import kubeapi
+from .commands import run
 
 TOKEN = "t"
 
 
-def controller_node(name, address):
+def controller_node(name: str, address: str) -> kubeapi.Object:
     node = kubeapi.node(name, address)
     node["metadata"]["labels"] = {"node-role.kubernetes.io/control-plane": ""}
     return node
 
 
-def start_apiserver(directory, endpoints, nodes):
+def start_apiserver(directory: Path, endpoints: list[str], nodes: list[kubeapi.Object]) -> kubeapi.FakeAPI:
     """On port 6443 of loopback."""
     certificate, key = directory / "api.crt", directory / "api.key"
     if not certificate.exists():
@@ -31,14 +31,14 @@ def start_apiserver(directory, endpoints, nodes):
     return api
 
 
-def kubectl_script(directory, answers):
+def kubectl_script(directory: Path, answers: dict[str, object]) -> str:
     """`answers` has the output for the command lines that contain each key. It takes no apiserver for ready."""
-    answers = {
+    usual: dict[str, object] = {
         "cluster.server": "https://127.0.0.1:6443",
         "authority-data": base64.b64encode((directory / "api.crt").read_bytes()).decode(),
         "secret/": {"metadata": {}, "data": {"token": base64.b64encode(TOKEN.encode()).decode()}},
-    } | answers
+    }
     cases = [
         f"*{shlex.quote(key)}*) printf %s {shlex.quote(text if isinstance(text, str) else json.dumps(text))} ;;"
-        for key, text in answers.items()]
+        for key, text in (usual | answers).items()]
     return "\n".join(["#!/bin/sh", 'case "$*" in', *cases, "*readyz*) exit 1 ;;", "esac", ""])

@@ -1,19 +1,16 @@
 """The network of docs/networks.md on a loopback interface, with its servers, client and fronts."""
 
-import os
-import random
 import re
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
-from threading import Event
 
-from tunnelkit.admin import AdminSocket, make_token, output_of
+from tunnelkit.admin import make_token, output_of
+from tunnelkit.commands import TIMEOUT
+from tunnelkit.machines import Machine
 from tunnelkit.network import LOOPBACK
 from tunnelkit.processes import wait_until
+from tunnelkit.traffic import Echo, Transfer
 
-from support import ROOT, TIMEOUT
-from support.traffic import Echo, assert_same_bytes
+from support import ROOT
 
 FRONT_NAME = "tunnel.example.org"
 FRONT = "203.0.113.10"
@@ -40,7 +37,7 @@ def is_bound(port):
     return bool(output_of(["ss", "-Hltn", f"sport = :{port}"]))
 
 
-class Site:
+class Fronts:
     """The processes of one test. The servers have the service `echo`, and the client a forward to it."""
 
     def __init__(self, directory, programs, children):
@@ -59,8 +56,11 @@ class Site:
                    "-keyout", key, "-out", certificate])
         return certificate, key
 
+    def machine(self, name):
+        return Machine(self.directory / name, "server" if name in SERVERS else "client", self.programs, self.children)
+
     def admin(self, name):
-        return AdminSocket(self.directory / f"{name}.sock")
+        return self.machine(name).admin
 
     def get(self, name, resource):
         document = self.admin(name).get_json(resource)
@@ -79,13 +79,12 @@ class Site:
     def wait_for_log(self, name, text):
         self.wait(f"{name} logs '{text}'", lambda: text in self.log(name))
 
-    def _start(self, name, role, keys, lines, environment):
-        lines += [f"name: {name}", f"token_file: {self.token}", f"state_dir: {self.directory / name}",
-                  f"admin: {{socket: {self.admin(name).path}}}"]
-        configuration = self.directory / f"{name}.yaml"
-        configuration.write_text((keys or f"{role}:\n") + "".join(f"  {line}\n" for line in lines))
+    def _start(self, name, keys, lines, environment):
+        machine = self.machine(name)
+        machine.launcher = ["env", *(f"{key}={value}" for key, value in environment.items())]
+        machine.write_configuration(*lines, f"token_file: {self.token}", start=keys)
         self.children.log_path(name).write_text("")
-        self.children.start(name, [self.programs / f"gotunnel-{role}", "--config", configuration], env=os.environ | environment)
+        machine.launch()
 
     def start_servers(self, keys="", count=1, services=""):
         """`keys` is the start of each configuration file, such as an example. `services` are entries besides `echo`."""
@@ -96,14 +95,14 @@ class Site:
                      f'services: {{echo: {{targets: ["{LOOPBACK}:{self.echo.port}"]}}, {services}}}']
             if count > 1:
                 lines.append(f"cluster: {{peers: {list(addresses.values())}, secret_file: {secret}}}")
-            self._start(name, "server", keys, lines, {})
+            self._start(name, keys, lines, {})
         for name in addresses:
             self.wait(f"{name} is ready", self.admin(name).is_ready)
 
     def start_client(self, keys, name=CLIENT, forwards="", **environment):
         """Does not wait for a link. Only the client `CLIENT` has the forward to `echo`, and the further `forwards`."""
         forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: echo}}, {forwards}]'
-        self._start(name, "client", keys, [forward] if name == CLIENT else [], environment)
+        self._start(name, keys, [forward] if name == CLIENT else [], environment)
 
     def start_front(self, name, command, port):
         self.children.start(name, command)
@@ -139,35 +138,8 @@ class Site:
         self.wait("the client is ready", self.admin(CLIENT).is_ready)
         return self.echo.connect_through(LOOPBACK, FORWARD_PORT)
 
-    @contextmanager
     def traffic(self, streams=2):
-        """Keeps connections busy, and fails if one loses a byte. Yields a function that waits until each has made progress."""
-        stop, rounds = Event(), [0] * streams
-
-        def pump(index, connection):
-            with connection, connection.makefile("rb") as reader:
-                while not stop.wait(0.02):
-                    connection.sendall(piece := random.randbytes(100_000))
-                    assert_same_bytes(reader.read(len(piece)), piece)
-                    rounds[index] += 1
-
-        def progress():
-            before = list(rounds)
-            # The first round may have been under way.
-            self.wait("the streams go on", lambda: any(pump.done() for pump in pumps)
-                      or all(now >= then + 2 for now, then in zip(rounds, before, strict=True)))
-            for pump in pumps:
-                if pump.done():
-                    pump.result()
-
-        connections = [self.connect() for _ in range(streams)]
-        with ThreadPoolExecutor(streams) as pool:
-            pumps = [pool.submit(pump, index, connection) for index, connection in enumerate(connections)]
-            try:
-                yield progress
-                progress()
-            finally:
-                stop.set()
+        return Transfer([self.connect], streams, [100_000])
 
 
 def dialling(address):

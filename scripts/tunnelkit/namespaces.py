@@ -2,18 +2,18 @@
 
 import ctypes
 import os
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from unittest import SkipTest
 
-import pytest
-
-from .processes import run
+from .commands import run
 
 _CLONE_FS, _CLONE_NEWNS, _CLONE_NEWNET = 0x200, 0x20000, 0x40000000
-_libc = ctypes.CDLL(None, use_errno=True)
+_libc: ctypes.CDLL = ctypes.CDLL(None, use_errno=True)
 
 
-def _call(function, *arguments):
+def _call(function: str, *arguments: int) -> None:
     """Python has os.setns and os.unshare only from 3.12."""
     if getattr(_libc, function)(*arguments) != 0:
         code = ctypes.get_errno()
@@ -21,7 +21,7 @@ def _call(function, *arguments):
 
 
 @contextmanager
-def network_namespace(name):
+def network_namespace(name: str | Path) -> Iterator[None]:
     """Enters a namespace, given by its name in `ip netns` or by its absolute path."""
     with open("/proc/thread-self/ns/net") as own, Path("/run/netns", name).open() as other:
         _call("setns", other.fileno(), _CLONE_NEWNET)
@@ -31,18 +31,24 @@ def network_namespace(name):
             _call("setns", own.fileno(), _CLONE_NEWNET)
 
 
+def use_private_mounts() -> None:
+    """From now on the machine sees no new mount. /run is empty, and so are the names of `ip netns`."""
+    _call("unshare", _CLONE_NEWNS)
+    run("mount", "--make-rprivate", "/")
+    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+
+
 @contextmanager
-def private_namespaces():
-    """A network with only a loopback interface, mounts that the machine does not see, and an empty /run."""
+def private_namespaces() -> Iterator[None]:
+    """Private mounts, and a network with only a loopback interface."""
     directory = os.getcwd()
     with open("/proc/thread-self/ns/net") as network, open("/proc/thread-self/ns/mnt") as mounts:
         try:
-            _call("unshare", _CLONE_NEWNET | _CLONE_NEWNS)
+            _call("unshare", _CLONE_NEWNET)
         except PermissionError:
-            pytest.skip("needs permission to make namespaces")
+            raise SkipTest("needs permission to make namespaces") from None
         try:
-            run("mount", "--make-rprivate", "/")
-            run("mount", "-t", "tmpfs", "tmpfs", "/run")
+            use_private_mounts()
             run("ip", "link", "set", "lo", "up")
             yield
         finally:

@@ -8,14 +8,15 @@ from urllib.request import urlopen
 import pytest
 from tunnelkit import kubeapi
 from tunnelkit.admin import output_of
+from tunnelkit.commands import wait_for
+from tunnelkit.machines import Machine
+from tunnelkit.namespaces import network_namespace
 from tunnelkit.network import LOOPBACK, is_listening
 from tunnelkit.processes import wait_until
+from tunnelkit.topology import Topology
+from tunnelkit.traffic import Echo
 
-from support import GOLDEN, hosts
-from support.machines import Machine
-from support.namespaces import network_namespace
-from support.processes import run
-from support.traffic import Echo
+from support import GOLDEN
 
 WORK = Path("/run/golden")
 MACHINES = WORK / "machines"
@@ -42,7 +43,7 @@ def listening_at(port):
     return ["--advertise", f"{LOOPBACK}:{port}", "--listen", LOOPBACK]
 
 
-class Site:
+class Recording:
     """c1 and c2 are a cluster with Kubernetes, e1 is one with etcd, and n1 and n2 are one with the node network.
 
     The files of c1, exposer, e1-worker and n1 are edited.
@@ -75,13 +76,10 @@ class Site:
 
     def connect_nodes(self):
         """The machines of the node network each need a network namespace, for their device."""
-        run("ip", "link", "add", "switch", "up", "type", "bridge")
+        topology = Topology()
         for machine in self.n1, self.n2, self.n_worker:
-            name = machine.name
-            run("ip", "netns", "add", name)
-            run("ip", "link", "add", name, "up", "master", "switch", "type", "veth", "peer", "name", "eth0", "netns", name)
-            hosts.run(name, "ip link set lo up", "ip link set eth0 up", f"ip address add {NODE_LAN[name]}/24 dev eth0")
-            machine.launcher = ["nsenter", f"--net=/run/netns/{name}"]
+            topology.host(machine.name, NODE_LAN[machine.name], "switch", gateway=254)
+            machine.launcher = topology.launcher(machine.name)
         for server in self.n1, self.n2:
             with network_namespace(server.name):
                 self.start_apiserver()
@@ -137,8 +135,4 @@ def transfer_enrolment(server, direction, file="export.json"):
 
 
 def node_address(machine):
-    def addresses():
-        return [row["destination"] for row in machine.ctl("routes") if (row["kind"], row["via"]) == ("node_network", "local")]
-
-    machine.wait(f"{machine.name} has a node address", addresses)
-    return addresses()[0]
+    return wait_for(f"{machine.name} has a node address", machine.node_address)

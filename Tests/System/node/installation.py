@@ -6,11 +6,12 @@ from contextlib import contextmanager, suppress
 
 from tunnelkit import kubeapi
 from tunnelkit.admin import PROGRAMS, AdminSocket, make_token
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.kubeapi import CONFIG_MAPS, NODES, SERVICES, SLICES, FakeAPI, request_egress
 from tunnelkit.network import LOOPBACK
+from tunnelkit.topology import INTERNET, Topology
 
-from support import ROOT, TIMEOUT
-from support.processes import wait_for
+from support import ROOT
 from support.sandbox import systemd_sandbox
 
 from .flow import Flow, start_echo
@@ -35,10 +36,10 @@ OUTSIDE = [APISERVER, SECOND_APISERVER, APISERVER_V6, CONTROL_PLANE_ENDPOINT, CL
 def installed_site(programs, certificates):
     """Installed and configured, but not started."""
     with systemd_sandbox("--bind", ROOT) as sandbox:
-        yield Site(sandbox, programs, certificates)
+        yield Installation(sandbox, programs, certificates)
 
 
-class Site:
+class Installation:
     def __init__(self, sandbox, programs, certificates):
         self.sandbox = sandbox
         self.certificates = certificates
@@ -68,16 +69,10 @@ class Site:
         self.run("systemctl daemon-reload")
 
     def _make_network(self):
-        for name, gateway, v4, v6 in (("worker", "", "192.0.2", "2001:db8:1:"), ("pod", "-n worker", "10.244.1", "2001:db8:2:")):
-            self.run(f"ip netns add {name}")
-            self.run(f"ip {gateway} link add {name} type veth peer name eth0 netns {name}")
-            for place, device, number in ((gateway, name, 1), (f"-n {name}", "eth0", 2)):
-                self.run(f"ip {place} address add {v4}.{number}/24 dev {device}")
-                self.run(f"ip {place} address add {v6}:{number}/64 dev {device} nodad")
-                self.run(f"ip {place} link set {device} up")
-            self.run(f"ip -n {name} link set lo up")
-            self.run(f"ip -n {name} route add default via {v4}.1")
-            self.run(f"ip -n {name} route add default via {v6}:1")
+        topology = Topology(self.sandbox.command(), self.sandbox.path("/"))
+        topology.adopt(INTERNET, self.sandbox.init)
+        topology.host("worker", "192.0.2.2", ipv6="2001:db8:1::2")
+        topology.host("pod", POD, "worker", ipv6="2001:db8:2::2")
         for address in OUTSIDE:
             self.run(f"ip address add {address} dev lo")
 

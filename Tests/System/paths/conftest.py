@@ -1,9 +1,0 @@
-import pytest
-
-from .world import new_world
-
-
-@pytest.fixture
-def world(programs):
-    with new_world(programs) as empty:
-        yield empty
