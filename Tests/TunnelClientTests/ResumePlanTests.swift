@@ -1,6 +1,7 @@
 import Support
 import Testing
 import TunnelSession
+import TunnelTransport
 
 @testable import TunnelClient
 
@@ -228,6 +229,19 @@ extension ResumePlan.Step {
         }
         #expect(lookups == [4, 39])
         #expect(self.plan.isOffRoute)
+    }
+
+    @Test mutating func theRouteIsLookedUpAfterAReloadChangesTheUplink() {
+        var lookups: [Int] = []
+        self.plan.linked(now: .beginning)
+        for second in 1...60 {
+            let uplink = Uplink(interface: second >= 39 ? nil : "wwan0")
+            _ = self.plan.checkRoute(now: Instant.beginning + .seconds(second), uplink: uplink, generation: { 0 }) {
+                lookups.append(second)
+                return false
+            }
+        }
+        #expect(lookups == [4, 39])
     }
 
     @Test mutating func aRouteThatNoLinkSatisfiesIsTriedEveryTenMinutes() {

@@ -324,10 +324,11 @@ final class ServerConnection {
 
     /// A connection keeps its source address, and with source routing its uplink, when a better route returns.
     private func checkRoute(of session: SessionDriver) {
+        let uplink: Uplink = self.dialer().uplink
         guard
             self.replacementPlan.checkRoute(
-                now: self.environment.now, generation: { self.routingChanges?.generation },
-                isOffRoute: { session.isLinkOffRoute(of: self.dialer().uplink) })
+                now: self.environment.now, uplink: uplink, generation: { self.routingChanges?.generation },
+                isOffRoute: { session.isLinkOffRoute(of: uplink) })
         else { return }
         self.logger.notice(
             "the route to the server has changed; trying the new one", metadata: ["server": "\(self.peer?.name ?? "")"])

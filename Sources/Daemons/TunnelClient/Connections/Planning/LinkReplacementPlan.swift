@@ -1,4 +1,5 @@
 import Support
+import TunnelTransport
 
 /// Decides when a session tries to replace a working link: one that is forwarded, or that is off the route to its server. Sans-IO.
 ///
@@ -18,6 +19,7 @@ struct LinkReplacementPlan: Sendable {
     private var routeCheckedAt: Instant?
     /// Of the routing tables at the last check.
     private var checkedGeneration: Int?
+    private var checkedUplink = Uplink()
     private var ceiling = Self.first
     private var directSince: Instant?
 
@@ -36,9 +38,12 @@ struct LinkReplacementPlan: Sendable {
     }
 
     /// Calls `isOffRoute` if a check is due. Returns whether the link has just been found off its route.
-    /// - Parameter generation: changes with the routing tables; nil if the kernel's notifications are not available.
-    mutating func checkRoute(now: Instant, generation: () -> Int?, isOffRoute: () -> Bool) -> Bool {
+    /// - Parameters:
+    ///   - uplink: a reload can change it, which is no change of the routing tables.
+    ///   - generation: changes with the routing tables; nil if the kernel's notifications are not available.
+    mutating func checkRoute(now: Instant, uplink: Uplink = Uplink(), generation: () -> Int?, isOffRoute: () -> Bool) -> Bool {
         guard let checkedAt = self.routeCheckedAt, now - checkedAt >= Self.routeCheckInterval else { return false }
+        if exchange(&self.checkedUplink, with: uplink) != uplink { self.checkedGeneration = nil }
         let current: Int? = generation()
         guard current == nil || exchange(&self.checkedGeneration, with: current) != current else { return false }
         let wasOffRoute = self.isOffRoute
