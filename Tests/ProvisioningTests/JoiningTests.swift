@@ -10,7 +10,7 @@ import Testing
 @testable import Provisioning
 
 @Suite struct JoiningTests {
-    private final class Host: JoinHost, SetupConsole {
+    private final class Host: SetupConsole {
         var replies: [Result<JoinAnswer, EnrolmentError>]
         var proxy: ProxyURL?
         var checks: [Step] = []
@@ -18,16 +18,9 @@ import Testing
 
         init(_ replies: Result<JoinAnswer, EnrolmentError>...) { self.replies = replies }
 
-        var console: any SetupConsole { self }
-        func mode(invitation: Invitation?) throws -> KubernetesMode {
-            try ModeRequest().mode(for: Installation(.client, on: managed), invitation: invitation)
-        }
-        func kubernetesSteps(_ record: SetupRecord, kubeconfig: String?) -> ExtraSteps { ExtraSteps(first: checks) }
-        func makeSender() -> Sender {
-            { _, _, token, _ in
-                self.sentTokens.append(token.reveal())
-                return (try (self.replies.count > 1 ? self.replies.removeFirst() : self.replies[0]).get(), self.proxy)
-            }
+        func send(_ token: Token, _: Applicant) async throws -> (answer: JoinAnswer, proxy: ProxyURL?) {
+            sentTokens.append(token.reveal())
+            return (try (replies.count > 1 ? replies.removeFirst() : replies[0]).get(), proxy)
         }
         func begin(_ summary: String) {}
         func report(_ summary: String, _ outcome: Outcome) {}
@@ -55,10 +48,13 @@ import Testing
                 key: AuthenticationKey(tokenID: "a", revealed: Array(repeating: 1, count: 32)), cluster: "aa", isKubernetes: true,
                 hasPodNetwork: true, addresses: [])
             let request = try JoinRequest(existing, name: nil, invited: invitation.terms.names, origin: origin, newToken: token)
+            let mode = try ModeRequest().mode(for: existing, invitation: invitation)
             let result: Result<Joined, any Error>
             do {
                 result = .success(
-                    try await Joining(existing, host: host).run(invitation, request, deadline: .now + time, isDryRun: isDryRun))
+                    try await request.send(
+                        invitation, assuming: request.assumedRecord(invitation, mode: mode), after: host.checks,
+                        isDryRun: isDryRun, deadline: .now + time, console: host, by: host.send))
             } catch { result = .failure(error) }
             return Attempt(result: result, keepsToken: FileChanges.exists(existing.machine.pendingJoin(of: .client)))
         }
@@ -91,7 +87,7 @@ import Testing
         let host = Host(.success(answer))
         host.proxy = try ProxyURL("proxy:3128")
         let joined = try await join(host).result.get()
-        let plan = try joined.plan(addresses: nil, proxy: nil, websocketCA: nil)
+        let plan = try joined.plan(as: .worker, proxy: nil, websocketCA: nil)
         #expect(try joined.existing.after(plan).configuration?.contains("http://proxy:3128") == true)
         #expect(joined.remarks(after: plan).first?.hasPrefix("The proxy http://proxy:3128 from the environment") == true)
     }

@@ -51,27 +51,55 @@ struct Join: MachineCommand {
         }
         let input: [UInt8] = readInput()
         if input.allSatisfy({ " \t\r\n".utf8.contains($0) }), try await repeatEarlierJoin() { return }
-        let invitation: Invitation = try Self.parse(input)
-        let isController = invitation.terms.role == .controller
-        guard isController || addresses.isEmpty || addresses.hasOnlyListen && invitation.place.dial != nil else {
+        try await join(with: Self.parse(input), timeout: timeout)
+    }
+
+    private func join(with invitation: Invitation, timeout: Duration) async throws {
+        let existing: Installation = try await options.inspect(role(for: invitation))
+        var request: JoinRequest = try JoinRequest(
+            existing, name: name, invited: invitation.terms.names,
+            origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText(),
+            addresses: invitation.addresses.map(\.text), isEnrolled: await isEnrolled(existing, despite: invitation))
+        try request.chooseListenAddress(requested: addresses.listen, for: invitation)
+        let setup: JoinSetup = try self.setup(of: existing)
+        if let (record, secret) = request.completed {
+            return try await setup.repeat(record, secret: secret, listen: request.listen)
+        }
+
+        let deadline: ContinuousClock.Instant = .now + timeout
+        let isDryRun: Bool = options.report.dryRun
+        if let listen = request.listen, let dial = invitation.place.dial { try await setup.openFirewall(listen, dialledAt: dial) }
+        let joined: Joined
+        var kubernetes: ExtraSteps
+        do {
+            // Checks and questions come before the invitation is used up, so they have to assume an answer.
+            let mode: KubernetesMode = try await setup.modes.resolve(
+                for: existing, invitation: existing.nodeOwner == nil ? invitation : nil)
+            let assumed: SetupRecord = request.assumedRecord(invitation, mode: mode)
+            kubernetes = try await setup.kubernetesSteps(assumed, kubeconfig: "")
+            joined = try await request.send(
+                invitation, assuming: assumed, after: kubernetes.first, isDryRun: isDryRun, deadline: deadline,
+                console: setup.report, by: setup.sender(of: request, invitation))
+            if !isDryRun { kubernetes = try await setup.kubernetesSteps(joined.record, kubeconfig: joined.kubeconfig) }
+            // Those checks have passed.
+            if assumed.kubernetes { kubernetes.first = [] }
+        } catch {
+            setup.report.eraseAnnouncement()
+            if request.listen != nil { await setup.restoreFirewall() }
+            throw error
+        }
+        try await setup.install(joined, with: kubernetes)
+    }
+
+    private func role(for invitation: Invitation) throws -> Role {
+        if invitation.terms.role == .controller { return .server }
+        guard addresses.isEmpty || addresses.hasOnlyListen && invitation.place.dial != nil else {
             throw SetupError(
                 .usage,
                 "the invitation is for a worker, which takes no --advertise, --peer-address or --listen; "
                     + "for a controller, get one with gotunnelctl invite --controller")
         }
-        let existing = try await options.inspect(isController ? .server : .client)
-        let request = try JoinRequest(
-            existing, name: name, invited: invitation.terms.names,
-            origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText(),
-            addresses: invitation.addresses.map(\.text), isEnrolled: await isEnrolled(existing, despite: invitation))
-        // A new token leaves the listener where it is, which may be behind a port forward. A pattern does not say who is dialled.
-        let listen: HostPort? =
-            try invitation.place.dial.map {
-                try ControllerAddresses.listening(addresses.listen ?? existing.dialledListen?.description, dialledAt: $0)
-            } ?? (invitation.terms.names.isExact || request.renewed == nil ? nil : existing.dialledListen)
-        if let listen { try existing.expectFree(dialledAt: listen) }
-        try await setup(of: existing, listen: listen).join(
-            invitation, request, deadline: .now + timeout, isDryRun: options.report.dryRun)
+        return .client
     }
 
     /// Whether the invitation's cluster has another id than the one that this worker joined, and yet knows its token.
@@ -98,17 +126,16 @@ struct Join: MachineCommand {
                 throw SetupError(.temporary, "a join was interrupted; repeat it with its invitation, or with a new one")
             }
             if networks.isEmpty { Console.remark("No invitation was given, so \(record.name) keeps its credential.") }
-            try await setup(of: existing).repeat(record, secret: secret)
+            try await setup(of: existing).repeat(record, secret: secret, listen: nil)
             return true
         }
         return false
     }
 
-    private func setup(of existing: Installation, listen: HostPort? = nil) throws -> JoinSetup {
+    private func setup(of existing: Installation) throws -> JoinSetup {
         JoinSetup(
-            existing: existing, addresses: existing.role == .server ? try addresses.addresses(for: existing) : nil,
-            listen: listen, request: try networks.request(),
-            startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
+            existing: existing, role: existing.role == .server ? .controller(try addresses.addresses(for: existing)) : .worker,
+            modes: try networks.request(), startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
             exposures: try exposures.requests(for: existing), report: SetupReport(options))
     }
 

@@ -1,13 +1,17 @@
+import Addresses
+import Enrolment
 import Settings
 import Support
 
-/// The part of `gotunnelctl join` before a server is asked: whether this machine may join, and with which token.
+/// What `gotunnelctl join` asks of the servers. It exists only if this machine may join.
 package struct JoinRequest: Sendable {
     package let name: String
     package let origin: SetupRecord.Origin
     /// Identifies this request to the servers, and becomes a worker's credential.
     package let token: String
-    private let existing: Installation
+    /// Nil unless the controllers dial this worker.
+    package private(set) var listen: HostPort?
+    let existing: Installation
     private let addresses: [String]
 
     /// - Parameters:
@@ -35,6 +39,16 @@ package struct JoinRequest: Sendable {
         self.addresses = addresses
         self.origin = origin
         self.existing = existing
+    }
+
+    /// A new token leaves the listener where it is, which may be behind a port forward. A pattern does not say who is dialled.
+    package mutating func chooseListenAddress(requested: String?, for invitation: Invitation) throws {
+        if let dial = invitation.place.dial {
+            listen = try ControllerAddresses.listening(requested ?? existing.dialledListen?.description, dialledAt: dial)
+        } else if !invitation.terms.names.isExact, renewed != nil {
+            listen = existing.dialledListen
+        }
+        if let listen { try existing.expectFree(dialledAt: listen) }
     }
 
     /// The host name, if a worker that has joined before is meant to take it, as a cloned disk on another machine is.
@@ -73,7 +87,7 @@ package struct JoinRequest: Sendable {
     }
 
     /// The record of the worker that takes a new token; nil for any other join.
-    package var renewed: SetupRecord? { existing.role == .client && existing.record?.name == name ? existing.record : nil }
+    var renewed: SetupRecord? { existing.role == .client && existing.record?.name == name ? existing.record : nil }
 
     /// The machine after `steps`.
     package var prepared: Installation {
@@ -83,7 +97,7 @@ package struct JoinRequest: Sendable {
     }
 
     /// Stores the token before it is sent. If the answer is lost, the servers recognise the repeated request by it.
-    package var steps: [Step] {
+    var steps: [Step] {
         [.file(existing.machine.pendingJoin(of: existing.role), contents: pendingText, mode: 0o600, ifDifferent: .replace)]
     }
 

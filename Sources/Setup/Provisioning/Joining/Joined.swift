@@ -1,32 +1,52 @@
 import Addresses
 import Settings
 
-/// A machine that has its credential, and what is left to do on it.
+package enum JoinRole {
+    case controller(ControllerAddresses)
+    case worker
+}
+
+/// A machine that has its credential, and is yet to be set up.
 package struct Joined {
     package let existing: Installation
     package let record: SetupRecord
     /// A worker's token, or a controller's cluster secret.
     let secret: String
-    package let extra: ExtraSteps
     var etcd: EtcdProfile?
+    /// The answering server's, for a new controller.
+    package internal(set) var kubeconfig: String?
     /// The proxy of the environment, if it was the way to the servers.
     package internal(set) var inheritedProxy: ProxyURL?
     /// What is left to do for the operator of a new controller.
     package internal(set) var advice: String?
 
-    init(_ existing: Installation, _ record: SetupRecord, secret: String, extra: ExtraSteps) {
-        (self.existing, self.record, self.secret, self.extra) = (existing, record, secret, extra)
+    init(_ existing: Installation, _ record: SetupRecord, secret: String) {
+        (self.existing, self.record, self.secret) = (existing, record, secret)
     }
 
-    /// - Parameters:
-    ///   - addresses: nil for a worker.
-    ///   - proxy: nil unless `--proxy` was given.
-    package func plan(addresses: ControllerAddresses?, proxy: ProxySettings?, websocketCA: String?) throws -> SetupPlan {
-        try addresses.map { try SetupPlan.controller(existing, record: record, addresses: $0, secret: secret, etcd: etcd) }
-            ?? SetupPlan.worker(
+    /// Repeats an earlier join, without asking the servers.
+    /// - Parameter listen: where a dialled worker is to listen from now on.
+    package init(
+        _ existing: Installation, repeating earlier: SetupRecord, secret: String, listen: HostPort?, mode: KubernetesMode
+    ) {
+        var record: SetupRecord = earlier
+        if earlier.listen != nil, let listen, listen != existing.dialledListen { record.listen = "\(listen)" }
+        record.mode = mode
+        record.directListen = existing.directListen(for: record)
+        self.init(existing, record, secret: secret)
+    }
+
+    /// - Parameter proxy: nil unless `--proxy` was given.
+    package func plan(as role: JoinRole, proxy: ProxySettings?, websocketCA: String?) throws -> SetupPlan {
+        switch role {
+        case .controller(let addresses):
+            try SetupPlan.controller(existing, record: record, addresses: addresses, secret: secret, etcd: etcd)
+        case .worker:
+            try SetupPlan.worker(
                 existing, record: record, token: secret, proxy: proxy ?? inheritedProxy.map { .url($0) },
                 websocketCA: websocketCA,
                 explicit: proxy == nil ? [] : ["client.proxy", "client.proxy_password", "client.proxy_password_file"])
+        }
     }
 
     /// The paragraphs to print once the plan has run.
