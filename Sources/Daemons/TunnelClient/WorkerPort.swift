@@ -11,14 +11,10 @@ import TunnelWire
 /// The listener at `client.listen`, for servers that dial this worker and for direct links. Bound to its event loop.
 package final class WorkerPort: LinkHost {
     /// What authenticates other workers, by name.
-    private struct PairKeys: EnrolmentHost {
+    private struct PairKeys: DialerKeys {
         let keys = Live<[String: AuthenticationKey]>([:])
 
         func key(for dialer: Hello) -> AuthenticationKey? { dialer.isRequestLink ? nil : self.keys.current[dialer.name] }
-
-        func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse {
-            throw RequestRefusal("this is a worker")
-        }
     }
 
     private enum State {
@@ -156,7 +152,7 @@ package final class WorkerPort: LinkHost {
                 party: Self.party, credentials: credentials, gate: HandshakeGate(limit: 256),
                 loops: [eventLoop], hosts: [NIOLoopBound(self, eventLoop: eventLoop)],
                 observer: HandshakeLog(logger: self.logger),
-                metrics: TransportMetrics(), enrolment: self.pairKeys)
+                metrics: TransportMetrics(), keys: self.pairKeys)
             let socket: InheritedSockets.Entry? = self.inherited?.take(
                 .worker, at: try? SocketAddress(ipAddress: host, port: self.address.port))
             return server.bind(

@@ -1,5 +1,6 @@
 import ClusterAPI
 import ClusterRecords
+import ClusterRuntime
 import Daemon
 import Identity
 import Logging
@@ -15,16 +16,31 @@ import TunnelWire
 /// Changes are applied on the control plane's event loop, one after the other.
 final class AccessEnforcer: Sendable {
     let credentials: Live<ServerCredentials>
-    private let shared: SharedState
+    private let settings: Live<ServerSettings>
+    private let clusterSettings: Live<AppliedSettings>
+    private let access: AccessSource
+    private let services: ServiceRegistry
+    private let admission: Admission
+    private let proof: PeerProof
+    private let cluster: any ClusterEngine
+    private let directory: ClusterDirectory
+    private let logger: Logger
     private let loops: PerLoop<ServerLoop>
     private let replaceLinkCredentials = Mutex<@Sendable (LinkCredentials) -> Void> { _ in }
     private let control: any EventLoop
     private let filter = Mutex(RegistryFilter())
 
-    init(_ shared: SharedState, credentials: ServerCredentials, loops: PerLoop<ServerLoop>, control: any EventLoop) {
+    init(
+        credentials: ServerCredentials, settings: Live<ServerSettings>, clusterSettings: Live<AppliedSettings>,
+        access: AccessSource, services: ServiceRegistry, admission: Admission, proof: PeerProof, cluster: any ClusterEngine,
+        directory: ClusterDirectory, logger: Logger, loops: PerLoop<ServerLoop>, control: any EventLoop
+    ) {
         self.credentials = Live(credentials)
-        (self.shared, self.loops, self.control) = (shared, loops, control)
-        shared.routing.onTunnelled { [weak self] name in control.execute { [self] in self?.review([name]) } }
+        (self.settings, self.clusterSettings, self.access) = (settings, clusterSettings, access)
+        (self.services, self.admission, self.proof) = (services, admission, proof)
+        (self.cluster, self.directory, self.logger) = (cluster, directory, logger)
+        (self.loops, self.control) = (loops, control)
+        access.routing.onTunnelled { [weak self] name in control.execute { [self] in self?.review([name]) } }
     }
 
     /// `handler` gives new credentials to the listener, which is made after this object.
@@ -39,13 +55,13 @@ final class AccessEnforcer: Sendable {
     @discardableResult
     func use(_ settings: ServerSettings, _ credentials: ServerCredentials) async -> Int {
         _ = try? await self.control.submit {
-            self.shared.settings.replace(with: settings)
+            self.settings.replace(with: settings)
             self.credentials.replace(with: credentials)
             // Before the handshake knows a new token, or `ClientAccess` would take it for a removed one.
             self.replaceRules()
             self.replaceLinkCredentials.withLock { $0 }(credentials.links)
-            self.shared.proof.replace(tls: credentials.peerTLS, credentials: credentials.peer)
-            self.shared.cluster.post(.credentialsChanged)
+            self.proof.replace(tls: credentials.peerTLS, credentials: credentials.peer)
+            self.cluster.post(.credentialsChanged)
             self.review(nil)
         }.get()
         return await self.endSessions(rejectedBy: credentials.trust)
@@ -56,51 +72,51 @@ final class AccessEnforcer: Sendable {
     func apply(_ update: ClusterUpdate) -> [ClusterUpdate] {
         switch update {
         case .entryChanged(let owner, let key, let record):
-            let access = self.shared.access.current
+            let access = self.access.current
             return self.filter.withLock { $0.set(record, for: key, of: owner, access) }
         case .recordsChanged(let changes): self.recordsChanged(changes)
         case .committed(let index):
-            self.shared.enrolment.changes.continuation.yield()
+            self.access.enrolment.changes.continuation.yield()
             // Queued behind the reviews that the changes have caused.
             let reviewed = self.loops.all.map { $0.eventLoop.submit {} }
             EventLoopFuture.andAllComplete(reviewed, on: self.control).whenComplete { _ in
-                self.shared.cluster.post(.enforced(index))
+                self.cluster.post(.enforced(index))
             }
-        case .awaitsSettings(let isWaiting): self.shared.admission.setAwaitsSettings(isWaiting)
+        case .awaitsSettings(let isWaiting): self.admission.setAwaitsSettings(isWaiting)
         default: return [update]
         }
         return []
     }
 
     private func recordsChanged(_ changes: RecordChanges) {
-        var records = self.shared.enrolment.records
+        var records = self.access.enrolment.records
         let hasNewSettings = changes[StoredSettings.headKey].map { $0 != records[StoredSettings.headKey] } ?? false
         let hadDirectLinks: Bool = records.hasDirectLinksByDefault
         records.apply(changes)
         // Before the workers' keys, which a new server gets in the same update.
         if hasNewSettings {
-            self.shared.clusterSettings.replace(with: self.shared.clusterSettings.current.updated(from: records))
+            self.clusterSettings.replace(with: self.clusterSettings.current.updated(from: records))
             self.replaceRules()
-            self.shared.clusterSettings.current.announce(self.shared.logger)
+            self.clusterSettings.current.announce(self.logger)
         }
-        self.shared.enrolment.replace(with: records)
+        self.access.enrolment.replace(with: records)
         let workers = changes.keys.compactMap(RecordKind.worker.name)
         if hasNewSettings || !workers.isEmpty || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
-            self.shared.routing.nodes?.changes.continuation.yield()
+            self.access.routing.nodes?.changes.continuation.yield()
         }
         let concernsAll: Bool = hasNewSettings || records.hasDirectLinksByDefault != hadDirectLinks
         if concernsAll || !workers.isEmpty { self.review(concernsAll ? nil : workers) }
     }
 
     private func replaceRules() {
-        let (own, cluster) = (self.shared.settings.current, self.shared.clusterSettings.current)
+        let (own, cluster) = (self.settings.current, self.clusterSettings.current)
         let rules = ServerRules(own, cluster: cluster.settings, tokens: self.credentials.current.ring)
-        self.shared.rules.replace(with: rules)
+        self.access.rules.replace(with: rules)
         let merged = own.addingServices(of: cluster.settings)
-        self.shared.services.replace(merged.services)
+        self.services.replace(merged.services)
         merged.prefetchTargets(on: self.loops.all[0].eventLoop)
-        self.shared.admission.setSettingsProblem(cluster.problem)
-        self.shared.cluster.post(
+        self.admission.setSettingsProblem(cluster.problem)
+        self.cluster.post(
             .rules(PolicyDigest(own), hasSettings: cluster.revision > 0, dynamicPorts: rules.policy.dynamicPorts))
     }
 
@@ -108,11 +124,11 @@ final class AccessEnforcer: Sendable {
 
     /// - Parameter clients: the names that a change concerns; nil for all.
     private func review(_ clients: [String]?) {
-        let access = self.shared.access.current
+        let access = self.access.current
         let (updates, filter) = self.filter.withLock { ($0.review(clients, access), $0.restricted(to: clients)) }
-        for update in updates { self.shared.directory.apply(update) }
+        for update in updates { self.directory.apply(update) }
         self.loops.post { $0.review(clients, filter) }
-        self.shared.routing.nodes?.introducer.invalidate(clients)
+        self.access.routing.nodes?.introducer.invalidate(clients)
     }
 
     /// The signatures are checked off the event loops.

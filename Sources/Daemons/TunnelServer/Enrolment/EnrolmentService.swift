@@ -13,7 +13,7 @@ import TunnelTransport
 import TunnelWire
 
 /// Answers the machines that join and leave.
-final class EnrolmentService: EnrolmentHost {
+final class EnrolmentService: DialerKeys, EnrolmentHost {
     let writer: RecordWriter
     let rotation: SecretRotation
     /// The tokens of the ephemeral workers that have been offline for their whole duration, by name.

@@ -96,7 +96,10 @@ package final class GotunnelServer: Service {
         let (loops, pinger) = try await ServerLoop.make(on: group, shared)
         let key = credentials.clusterSecrets.isEmpty ? nil : try PeerKey.loadOrCreate(directory: settings.stateDirectory)
         let turns = ReloadQueue()
-        self.access = AccessEnforcer(shared, credentials: credentials, loops: loops, control: engine.eventLoop)
+        self.access = AccessEnforcer(
+            credentials: credentials, settings: shared.settings, clusterSettings: shared.clusterSettings, access: shared.access,
+            services: shared.services, admission: shared.admission, proof: shared.proof, cluster: shared.cluster,
+            directory: shared.directory, logger: shared.logger, loops: loops, control: engine.eventLoop)
         self.enrolment = EnrolmentService(
             shared, configEnvironment, access: self.access, turns: turns, key: key, voter: plan.configuration.voter)
         let links = LinkServer(
@@ -104,7 +107,7 @@ package final class GotunnelServer: Service {
             loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },
             observer: HandshakeLog(logger: shared.logger),
             metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }),
-            enrolment: self.enrolment)
+            keys: self.enrolment, enrolment: self.enrolment)
         await loops.map { $0.dispatcher.links = links }
         self.access.onCredentials { [weak links] in links?.replace($0) }
         links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))

@@ -23,6 +23,7 @@ struct AcceptorSetup {
     var place: AcceptorPlace
     var observer: any HandshakeObserver
     var metrics: TransportMetrics
+    var keys: (any DialerKeys)?
     var enrolment: (any EnrolmentHost)?
 }
 
@@ -73,7 +74,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let handshake = AcceptorHandshake(
             party: self.setup.party, authenticator: self.setup.authenticator(), certificate: self.setup.certificate,
             dialerCertificate: self.seen.value.identity, address: context.addressText, nonce: rng.nonce(),
-            enrolment: self.setup.enrolment, isForwarded: context.channel.linkOrigin.carrier == .peer)
+            keys: self.setup.keys, isForwarded: context.channel.linkOrigin.carrier == .peer)
         self.handshake = handshake
         context.writeAndFlush(self.wrapOutboundOut(handshake.start()), promise: nil)
     }

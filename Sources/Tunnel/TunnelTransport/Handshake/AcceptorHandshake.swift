@@ -41,7 +41,7 @@ struct AcceptorHandshake {
     private let party: LocalParty
     /// The driver must keep this current, so that a token removed between HELLO and PROOF is rejected.
     var authenticator: Authenticator
-    private let enrolment: (any EnrolmentHost)?
+    private let keys: (any DialerKeys)?
     private let certificate: CertificateFingerprint
     private let dialerCertificate: CertificateIdentity?
     private let address: String
@@ -54,10 +54,10 @@ struct AcceptorHandshake {
     ///   - isForwarded: a peer forwards the link.
     init(
         party: LocalParty, authenticator: Authenticator, certificate: CertificateFingerprint,
-        dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8], enrolment: (any EnrolmentHost)? = nil,
+        dialerCertificate: CertificateIdentity?, address: String, nonce: [UInt8], keys: (any DialerKeys)? = nil,
         isForwarded: Bool = false
     ) {
-        self.enrolment = enrolment
+        self.keys = keys
         self.party = party
         self.authenticator = authenticator
         self.certificate = certificate
@@ -138,9 +138,9 @@ struct AcceptorHandshake {
         let candidate: TokenCandidate? =
             switch dialer.role {
             case .client:
-                self.enrolment?.key(for: dialer).map(TokenCandidate.init) ?? self.authenticator.tokens.lookup(dialer.tokenID)
+                self.keys?.key(for: dialer).map(TokenCandidate.init) ?? self.authenticator.tokens.lookup(dialer.tokenID)
             case .server:
-                self.enrolment?.key(for: dialer).map(TokenCandidate.init)
+                self.keys?.key(for: dialer).map(TokenCandidate.init)
                     ?? self.authenticator.peers?.secrets.lookup(dialer.tokenID)
             }
         guard let link = HandshakeProof(proof.link), let token = candidate?.verify(link, over: transcript) else {

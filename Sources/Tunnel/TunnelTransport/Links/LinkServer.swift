@@ -27,6 +27,7 @@ package final class LinkServer: Sendable {
     private let party: NIOLockedValueBox<LocalParty>
     private let hosts: [NIOLoopBound<any LinkHost>]
     private let peers: PeerAcceptor?
+    private let keys: (any DialerKeys)?
     private let enrolment: (any EnrolmentHost)?
     private let observer: any HandshakeObserver
     let metrics: TransportMetrics
@@ -38,8 +39,10 @@ package final class LinkServer: Sendable {
     package init(
         party: LocalParty, credentials: LinkCredentials, gate: HandshakeGate, loops: [any EventLoop],
         hosts: [NIOLoopBound<any LinkHost>], observer: any HandshakeObserver, metrics: TransportMetrics,
-        handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerAcceptor? = nil, enrolment: (any EnrolmentHost)? = nil
+        handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerAcceptor? = nil, keys: (any DialerKeys)? = nil,
+        enrolment: (any EnrolmentHost)? = nil
     ) {
+        self.keys = keys
         self.enrolment = enrolment
         self.party = NIOLockedValueBox(party)
         assert(peers.map { $0.hosts.count == loops.count } ?? true, "one host of peers for each event loop")
@@ -120,7 +123,7 @@ package final class LinkServer: Sendable {
             party: self.party.withLockedValue { $0 },
             authenticator: { [credentials = self.credentials] in credentials.withLockedValue { $0.authenticator } },
             certificate: credentials.certificate, place: self.place(home), observer: self.observer, metrics: self.metrics,
-            enrolment: self.enrolment)
+            keys: self.keys, enrolment: self.enrolment)
         let operations = channel.pipeline.syncOperations
         try credentials.tls.addAcceptor(to: operations, seen: seen)
         try operations.addHandler(AcceptorHandler(setup: setup, seen: seen, deadline: deadline))

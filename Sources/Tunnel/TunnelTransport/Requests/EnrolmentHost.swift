@@ -1,10 +1,14 @@
 import Identity
 import TunnelWire
 
-/// The credentials that the cluster has issued, and the requests that change them. Called from any thread.
-package protocol EnrolmentHost: Sendable {
-    /// The key of the enrolled client or, on a request link, of the invitation or the server that this dialer names.
+/// The keys that a listener accepts beside those of its configuration. Called from any thread.
+package protocol DialerKeys: Sendable {
+    /// The key of the worker or, on a request link, of the invitation or the server that this dialer names.
     func key(for dialer: Hello) -> AuthenticationKey?
+}
+
+/// Answers the requests that change the cluster's credentials. Called from any thread.
+package protocol EnrolmentHost: Sendable {
     /// Throws a `RequestRefusal` for the dialer to see.
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse
 }
