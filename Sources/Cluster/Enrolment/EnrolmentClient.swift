@@ -10,6 +10,12 @@ import TunnelWire
 
 /// The joining machine's side of enrolment.
 package struct EnrolmentClient: Sendable {
+    private enum Reply {
+        case answer(RequestLink.Answer)
+        /// No server has taken the request, and this one does not know the key.
+        case unknownKey(server: Hello?)
+    }
+
     package var uplink = Uplink()
     /// See ``RequestLink/frontTimeout``.
     package var frontTimeout = Duration.zero
@@ -67,16 +73,18 @@ package struct EnrolmentClient: Sendable {
         name: String, credential: Token, addresses: [PeerAddress]
     ) async throws(EnrolmentError) -> Bool {
         let key = AuthenticationKey(credential, for: .clientToken)
-        let unknown: String = "the servers do not accept the new token of \(name): join with a new invitation"
+        let reply: Reply
         do {
-            let link: RequestLink = self.link(name: name, key: key)
-            let answer = try await Self.send(LinkRequest(joiningWith: key), over: link, to: addresses) { _ in unknown }
-            return answer.body.readableBytes > 0
+            reply = try await Self.attempt(LinkRequest(joiningWith: key), over: self.link(name: name, key: key), to: addresses)
         } catch {
             // A server before 0.4.0 refuses the request, but knows the new token only once the old one has ended.
-            guard error.kind == .refused, error.description != unknown else { throw error }
+            guard error.kind == .refused else { throw error }
             return false
         }
+        guard case .answer(let answer) = reply else {
+            throw EnrolmentError(.refused, "the servers do not accept the new token of \(name): join with a new invitation")
+        }
+        return answer.body.readableBytes > 0
     }
 
     /// Revokes this worker's own credential. Throws `refused` if it is not an enrolled one, or no longer.
@@ -109,38 +117,49 @@ package struct EnrolmentClient: Sendable {
     /// Whether a server of the invitation's cluster knows the worker's credential.
     package func isEnrolled(name: String, credential: Token, in invitation: Invitation, further: [PeerAddress]) async -> Bool {
         let link: RequestLink = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
-        let answer = try? await Self.send(LinkRequest(.probe), over: link, to: invitation.addresses + further) { _ in "" }
-        return answer.map { String($0.server.cluster.prefix(Invitation.clusterPrefixLength)) } == invitation.cluster
+        let reply: Reply? = try? await Self.attempt(LinkRequest(.probe), over: link, to: invitation.addresses + further)
+        guard case .answer(let answer)? = reply else { return false }
+        return String(answer.server.cluster.prefix(Invitation.clusterPrefixLength)) == invitation.cluster
     }
 
-    /// Tries one address after the other: a server may be down, cut off from its leader, or not yet know the key.
     /// - Parameter explain: says why this server does not know the key.
     private static func send(
         _ request: LinkRequest, over link: RequestLink, to addresses: [PeerAddress], explain: (Hello?) -> String
     ) async throws(EnrolmentError) -> RequestLink.Answer {
-        var (unanswered, unknown, unreachable): (String?, String?, [String]) = (nil, nil, [])
+        switch try await Self.attempt(request, over: link, to: addresses) {
+        case .answer(let answer): return answer
+        case .unknownKey(let server): throw EnrolmentError(.refused, explain(server))
+        }
+    }
+
+    /// Tries one address after the other: a server may be down, cut off from its leader, or not yet know the key.
+    private static func attempt(
+        _ request: LinkRequest, over link: RequestLink, to addresses: [PeerAddress]
+    ) async throws(EnrolmentError) -> Reply {
+        var (unanswered, unknown, unreachable): (String?, Reply?, [String]) = (nil, nil, [])
         var seen = Set<PeerAddress>()
         let dialled: [HostPort] = addresses.filter { seen.insert($0).inserted }.compactMap { HostPort.server($0.text) }
         for address in link.connector == nil ? dialled : Self.dialledAttempts {
             var link = link
             link.front = address.front
             do {
-                return try await link.send(request, host: "\(address.host)", port: address.port, timeout: Self.responseTimeout)
+                return .answer(
+                    try await link.send(request, host: "\(address.host)", port: address.port, timeout: Self.responseTimeout))
             } catch {
+                let server: String = link.connector == nil ? "\(address)" : error.server?.name ?? "a controller"
                 switch (error.isAuthenticated, error.error.failure) {
                 case (true, .forbidden): throw EnrolmentError(.refused, error.description)
-                case (true, _):
-                    unanswered =
-                        "\(link.connector == nil ? "\(address)" : error.server?.name ?? ""): \(error); run the command again"
-                case (false, .authentication): unknown = unknown ?? explain(error.server)
-                case (false, _) where link.connector != nil && error.error.isConnectFailure && (unanswered ?? unknown) == nil:
+                case (true, _): unanswered = "\(server): \(error); run the command again"
+                case (false, .authentication): unknown = unknown ?? Reply.unknownKey(server: error.server)
+                case (false, _)
+                where link.connector != nil && error.error.isConnectFailure && unanswered == nil && unknown == nil:
                     throw EnrolmentError(.unreachable, error.description)
-                case (false, _): unreachable.append("\(address): \(error)")
+                case (false, _): unreachable.append("\(server): \(error)")
                 }
             }
         }
         if let unanswered { throw EnrolmentError(.unanswered, unanswered) }
-        if let unknown { throw EnrolmentError(.refused, unknown) }
+        if let unknown { return unknown }
         throw EnrolmentError(
             .unreachable,
             "no server can be reached (\(unreachable.joined(separator: "; "))): check that the port is open to this machine"

@@ -107,6 +107,17 @@ package final class NodeDevice: Sendable {
     /// Why some packets for other Nodes do not enter the device; nil if all do, or if there is no assignment.
     package var problem: String? { self.state.withLock { $0.problem } }
 
+    /// Why the device is down, if waiting will not help.
+    package var failure: String? {
+        self.state.withLock { state in
+            switch state.outcome {
+            case .success?: nil
+            case .failure(let error)?: "\(error)"
+            case nil: state.isRefused ? state.absence : nil
+            }
+        }
+    }
+
     package func set(_ assignment: NodeAssignment) { self.update(\.assignment, to: assignment) }
 
     package func set(_ side: NodePlan.Side) { self.update(\.side, to: side) }

@@ -11,13 +11,19 @@ final class NodeDirectory: Sendable {
         case failed(String)
     }
 
+    /// Why a worker got no address.
+    enum Obstacle {
+        /// The records cannot be changed now, as without a leader.
+        case unavailable
+        case refused(String)
+    }
+
     private struct State {
         /// Each with the address that it had before, if any.
         var wanted: [String: NodeAddress?] = [:]
         /// What linked workers report about their own routes.
         var workerProblems: [String: String] = [:]
-        /// Why a worker got no address.
-        var refusals: [String: String] = [:]
+        var obstacles: [String: Obstacle] = [:]
         var readiness: Readiness = .starting
     }
 
@@ -36,9 +42,9 @@ final class NodeDirectory: Sendable {
     /// What a worker is told. If it has no address and is no ordinary Node, one is requested.
     func info(for worker: String, earlier: NodeAddress?, isOrdinary: Bool = false) -> NodeNetworkInfo {
         var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
-        let (readiness, refusal, isNew): (Readiness, String?, Bool) = self.state.withLock { state in
+        let (readiness, obstacle, isNew): (Readiness, Obstacle?, Bool) = self.state.withLock { state in
             (
-                state.readiness, state.refusals[worker],
+                state.readiness, state.obstacles[worker],
                 address == nil && !isOrdinary && state.wanted.updateValue(earlier, forKey: worker) == nil
             )
         }
@@ -46,9 +52,12 @@ final class NodeDirectory: Sendable {
         switch readiness {
         case .starting: return NodeNetworkInfo()
         case .failed(let reason): return NodeNetworkInfo(problem: reason)
+        case .ready where address == nil:
+            guard case .refused(let reason)? = obstacle else { return NodeNetworkInfo() }
+            return NodeNetworkInfo(problem: reason)
         case .ready:
             info.address = address
-            return address == nil ? NodeNetworkInfo(problem: refusal ?? "") : info
+            return info
         }
     }
 
@@ -76,9 +85,9 @@ final class NodeDirectory: Sendable {
     }
 
     /// Returns whether the readiness has changed.
-    func set(_ readiness: Readiness, refusals: [String: String]) -> Bool {
+    func set(_ readiness: Readiness, obstacles: [String: Obstacle]) -> Bool {
         self.state.withLock { state in
-            state.refusals = refusals
+            state.obstacles = obstacles
             return exchange(&state.readiness, with: readiness) != readiness
         }
     }

@@ -14,6 +14,16 @@ import TunnelWire
 
 /// Assigns node addresses, and keeps this server's `NodeTable` and device in line with the cluster.
 struct ServerNodeNetwork: Sendable {
+    private typealias Obstacles = [String: NodeDirectory.Obstacle]
+
+    private enum AssignmentOutcome {
+        /// Nothing is left to do until the cluster changes.
+        case settled
+        /// This server's own address or setting is missing, so no worker was served.
+        case serverFailed
+        case workersFailed(Obstacles)
+    }
+
     let settings: Live<ServerSettings>
     let clusterSettings: Live<AppliedSettings>
     let directory: ClusterDirectory
@@ -50,27 +60,33 @@ struct ServerNodeNetwork: Sendable {
         }
         // The table comes first, or the device would drop what its fallback route could have delivered.
         var changes = NodeTableChanges()
-        self.refresh(nodes, device, &changes, range: range, refusals: [:])
+        self.refresh(nodes, device, &changes, range: range, obstacles: [:])
         let keeper = await device.start(consumers: consumers) { nodes.changes.continuation.yield() }
         nodes.changes.continuation.yield()
         let introductions = Task { await self.introduce(by: nodes.introducer) }
         // A task of its own, because an assignment waits for the disks of a quorum, and the other workers' routes must not.
         let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-        let refusals = Live<[String: String]>([:])
+        let obstacles = Live<Obstacles>([:])
         let assignments = Task {
             for await _ in requests.stream {
-                let new: [String: String]? = await self.assignAddresses(nodes, device, range: range)
-                guard new?.isEmpty != true || !refusals.current.isEmpty else { continue }
-                refusals.replace(with: new ?? [:])
+                switch await self.assignAddresses(nodes, device, range: range) {
+                case .settled:
+                    guard !obstacles.current.isEmpty else { continue }
+                    obstacles.replace(with: [:])
+                    nodes.changes.continuation.yield()
+                    continue
+                case .serverFailed: obstacles.replace(with: [:])
+                case .workersFailed(let new): obstacles.replace(with: new)
+                }
                 nodes.changes.continuation.yield()
-                if new?.isEmpty != true { try? await Task.sleep(for: Self.retryInterval) }
+                try? await Task.sleep(for: Self.retryInterval)
             }
         }
         return Task { [changes] in
             var changes: NodeTableChanges = changes
             defer { for task in [keeper, introductions, assignments] { task.cancel() } }
             for await _ in nodes.changes.stream {
-                self.refresh(nodes, device, &changes, range: range, refusals: refusals.current)
+                self.refresh(nodes, device, &changes, range: range, obstacles: obstacles.current)
                 requests.continuation.yield()
                 // Each refresh looks through the Nodes, so a large cluster handles its changes in batches.
                 try? await Task.sleep(for: .microseconds(10_000 + 100 * nodes.current.owners.count))
@@ -105,26 +121,25 @@ struct ServerNodeNetwork: Sendable {
         return true
     }
 
-    /// Returns why some workers got none; nil if this server failed to get its own.
-    private func assignAddresses(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR) async -> [String: String]? {
+    private func assignAddresses(_ nodes: NodeDirectory, _ device: NodeDevice, range: CIDR) async -> AssignmentOutcome {
         // An address is permanent, so it must not be one that the cluster uses. An apiserver that is down is not waited for.
         guard self.routing.watcher?.isLoading != true else {
             device.explainAbsence("no node address yet: waiting for the apiserver to list Nodes and Services", isRefused: false)
-            return [:]
+            return .settled
         }
         let (own, table) = (AddressHolder.server(self.directory.name), nodes.current)
         if table.assignment.map({ range.contains($0.address) }) != true {
             if let overlap = self.overlap(of: range) {
                 device.explainAbsence("node_cidr \(overlap)", isRefused: true)
-                return nil
+                return .serverFailed
             }
             if let error = await self.assign([(own, nil)], in: range)[own] {
                 device.explainAbsence("no node address yet: \(error)", isRefused: error.kind == .refused)
-                return nil
+                return .serverFailed
             }
         }
-        guard await self.storeDirectLinksDefault() else { return nil }
-        var refusals: [String: String] = [:]
+        guard await self.storeDirectLinksDefault() else { return .serverFailed }
+        var obstacles: Obstacles = [:]
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
         var queue: ArraySlice<AddressRequest> = waiting.sorted { ($0.value ?? .max, $0.key) < ($1.value ?? .max, $1.key) }
@@ -136,11 +151,14 @@ struct ServerNodeNetwork: Sendable {
             queue = queue.dropFirst(RecordTransaction.addressBatchLimit)
             for (worker, error) in await self.assign(batch, in: range) {
                 // Without a leader the others would each wait as long.
-                guard error.kind == .refused else { return waiting.mapValues { _ in "" }.merging(refusals) { $1 } }
-                refusals["\(worker)"] = "\(error)"
+                guard error.kind == .refused else {
+                    return .workersFailed(
+                        obstacles.merging(waiting.mapValues { _ in NodeDirectory.Obstacle.unavailable }) { known, _ in known })
+                }
+                obstacles["\(worker)"] = .refused("\(error)")
             }
         }
-        return refusals
+        return obstacles.isEmpty ? .settled : .workersFailed(obstacles)
     }
 
     private func assign(_ requests: [AddressRequest], in range: CIDR) async -> [AddressHolder: EnrolmentError] {
@@ -183,7 +201,7 @@ struct ServerNodeNetwork: Sendable {
     }
 
     private func refresh(
-        _ nodes: NodeDirectory, _ device: NodeDevice, _ changes: inout NodeTableChanges, range: CIDR, refusals: [String: String]
+        _ nodes: NodeDirectory, _ device: NodeDevice, _ changes: inout NodeTableChanges, range: CIDR, obstacles: Obstacles
     ) {
         let input = self.tableInput(range: range, earlier: device.assignment)
         let change: NodeTableChanges.Change = changes.next(input, self.store.records)
@@ -197,12 +215,12 @@ struct ServerNodeNetwork: Sendable {
             }
             device.set(assignment)
         }
-        let failure = device.rows.first.flatMap { $0.state == .refused ? "on \(input.name): \($0.reason ?? "")" : nil }
+        let failure: String? = device.failure.map { "on \(input.name): \($0)" }
         nodes.apply(change)
-        let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, refusals: refusals)
+        let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, obstacles: obstacles)
         self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.ipv4 ?? 0 : nil)
         guard case .workers(let workers) = change, !isNews else { return self.announcer.announceClusterInfo() }
-        self.announcer.announceClusterInfo(to: Array(workers.keys) + refusals.keys)
+        self.announcer.announceClusterInfo(to: Array(workers.keys) + obstacles.keys)
     }
 
     private func tableInput(range: CIDR, earlier: NodeAssignment?) -> NodeTable.Input {
