@@ -1,5 +1,6 @@
 import Support
 import Testing
+import TunnelSession
 import TunnelWire
 
 @testable import TunnelClient
@@ -27,6 +28,33 @@ import TunnelWire
         self.table.apply([self.answer(), self.answer(verdict), self.answer()], now: self.now)
         #expect(self.table.granted == [])
         #expect(self.table.pairs[2]?.status.state == .denied)
+    }
+
+    @Test(arguments: [(1, false, true), (1, true, true), (3, false, true), (3, true, false)] as [(NodeAddress, Bool, Bool)])
+    mutating func onlyTheHigherAddressDiscardsItsLinkIfBothHaveDialled(own: NodeAddress, isUp: Bool, isUsed: Bool) {
+        let link: Pair.Link = isUp ? .up(since: self.now) : .dialling
+        self.table.own = own
+        self.table.pairs[2]?.link = link
+        let verdict: Bool = self.table.dialSucceeded(2, key: [1], now: self.now)
+        #expect(verdict == isUsed)
+        #expect(self.table.pairs[2]?.link == link)
+    }
+
+    @Test mutating func aLinkWithAnOutdatedKeyIsDiscardedAndDialledAgain() {
+        self.table.pairs[2]?.link = .dialling
+        self.table.apply([self.answer(.granted(key: [2]))], now: self.now)
+        let isUsed: Bool = self.table.dialSucceeded(2, key: [1], now: self.now)
+        #expect(!isUsed)
+        #expect(self.table.pairs[2]?.due != nil)
+        #expect(self.table.pairs[2]?.status.problem == "its introduction has changed")
+    }
+
+    @Test(arguments: [1, 3] as [NodeAddress])
+    mutating func aNewLinkReplacesOneFromTheOtherEndOnlyAtTheHigherAddress(own: NodeAddress) {
+        self.table.own = own
+        #expect(self.table.closes(.acceptor, for: .acceptor, with: 2))
+        #expect(self.table.closes(.dialer, for: .acceptor, with: 2) == (own == 3))
+        #expect(self.table.closes(.acceptor, for: .dialer, with: 2) == (own == 3))
     }
 
     @Test mutating func oneServerTurnsDirectLinksOff() {

@@ -183,10 +183,13 @@ final class DirectLinks: LinkHost {
             self.table.pairs[address]?.link = .dialling
             self.dialer.dial(self.scope.candidates(of: locator)[...], key: key, uplink: self.servers.dialer.uplink) {
                 link, failures in
-                if let link { self.adopt(link, of: address, key: key) }
-                let reason: String =
-                    failures.isEmpty ? self.scope.reasonForNoCandidate(locator) : failures.joined(separator: "; ")
-                self.table.pairs[address]?.dialFailed(link == nil ? reason : "its introduction has changed", now: self.now)
+                if let link {
+                    self.adopt(link, of: address, key: key)
+                } else {
+                    let reason: String =
+                        failures.isEmpty ? self.scope.reasonForNoCandidate(locator) : failures.joined(separator: "; ")
+                    self.table.pairs[address]?.dialFailed(reason, now: self.now)
+                }
                 self.reconcile()
             }
         }
@@ -194,9 +197,9 @@ final class DirectLinks: LinkHost {
     }
 
     private func adopt(_ link: DirectDialer.Link, of address: NodeAddress, key: [UInt8]) {
-        // Of two links, the one that the lower address has dialled stays.
-        let isSurplus: Bool = self.table.own > address && self.sessions[address] != nil
-        guard !isSurplus, let driver = self.begin(.dialer, with: address, key: key, at: link.dialed.remoteAddress)?.driver else {
+        guard self.table.dialSucceeded(address, key: key, now: self.now),
+            let driver = self.begin(.dialer, with: address, key: key, at: link.dialed.remoteAddress)?.driver
+        else {
             return link.dialed.discard(Close(.shutdown, "the link is no longer needed"))
         }
         driver.dialLane = link.dialLane
@@ -231,7 +234,9 @@ final class DirectLinks: LinkHost {
             self?.remove(session, of: address, reason: reason)
             self?.reconcile()
         }
-        let replaced: [DirectSession] = (self.sessions[address] ?? []).filter { $0.side == side || self.table.own > address }
+        let replaced: [DirectSession] = (self.sessions[address] ?? []).filter {
+            self.table.closes($0.side, for: side, with: address)
+        }
         self.sessions[address, default: []].append(session)
         for old in replaced { self.remove(old, of: address, reason: "a new link has replaced it") }
         self.table.pairs[address]?.link = .up(since: self.now)

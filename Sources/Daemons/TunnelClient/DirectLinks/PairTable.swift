@@ -1,4 +1,5 @@
 import Support
+import TunnelSession
 import TunnelWire
 
 /// Decides with which workers this one keeps a pair: its neighbours, and those with which it has the most traffic. Sans-IO.
@@ -79,6 +80,20 @@ struct PairTable {
             outage.map { $0 < Self.lifetime } ?? (pair.isNeighbour || now - pair.lastUsed < Self.idleTimeout)
         }
     }
+
+    /// Whether a link that this worker has dialled with `key` is to be used. If both workers have dialled, the link of the lower
+    /// address stays.
+    mutating func dialSucceeded(_ address: NodeAddress, key: [UInt8], now: Instant) -> Bool {
+        guard let pair = self.pairs[address], pair.key == key else {
+            self.pairs[address]?.dialFailed("its introduction has changed", now: now)
+            return false
+        }
+        return !pair.isUp || self.own < address
+    }
+
+    /// Whether this worker closes an older link when a new one is up. If the two were dialled from opposite ends, only the
+    /// higher address does, or each worker might close the link that the other keeps.
+    func closes(_ old: SessionSide, for new: SessionSide, with address: NodeAddress) -> Bool { old == new || self.own > address }
 
     /// At the limit, it takes the place of a pair that has less than half of its traffic.
     @discardableResult
