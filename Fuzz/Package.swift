@@ -52,11 +52,15 @@ let package = Package(
         .target(
             name: "ClusterEtcd", dependencies: ["ClusterAPI", "ClusterCore", "TunnelWire", nio],
             swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]),
+        .target(
+            name: "TunnelTransport", dependencies: ["Identity", "TunnelWire", nio],
+            swiftSettings: settings + [.unsafeFlags(["-enable-testing"])]),
         library("FuzzEntry", []),
         library("EnrolmentChecks", ["ClusterRecords", "Enrolment", "Identity"]),
         library("ImportChecks", ["AdminModel"]),
         library("KubernetesChecks", ["Kubernetes"]),
         library("EtcdChecks", ["ClusterCore", "ClusterEtcd", nio]),
+        library("TransportChecks", ["Identity", "TunnelTransport", nio]),
         library("WireChecks", ["ClusterAPI", "ClusterCore", "TunnelWire", nio]),
         library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
         library("SettingsChecks", ["Addresses", "Settings", "Support"]),
@@ -66,6 +70,7 @@ let package = Package(
         fuzzTarget("ControlMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("ClusterMessagesFuzz", checks: "WireChecks"),
         fuzzTarget("LinkPrefaceFuzz", checks: "WireChecks"),
+        fuzzTarget("DialledWorkerFuzz", checks: "TransportChecks"),
         fuzzTarget("ProxyHandshakeFuzz", checks: "WireChecks"),
         fuzzTarget("ProxyURLFuzz", checks: "SettingsChecks"),
         fuzzTarget("SessionFuzz", checks: "SessionChecks"),

@@ -34,7 +34,8 @@ import Testing
     private let proofs: [UInt8]
 
     init() throws {
-        let offer = self.server.machine.offer ?? []
+        let machine = self.server.machine
+        let offer = try #require(machine.offer)
         self.offer = offer
         self.proofs = try self.server.answer(self.worker.answer(offer))
     }
@@ -50,31 +51,35 @@ import Testing
 
     @Test func aWorkerWithAnotherKeyRefuses() {
         var other = End(nil, nonce: 2, keys: [7])
-        let error = #expect(throws: HandshakeError.self) { try other.answer(self.offer + self.proofs) }
-        #expect(error?.failure == .authentication)
+        let error = #expect(throws: DialledWorkerHandshake.Failure.self) { try other.answer(self.offer + self.proofs) }
+        #expect(error == .authentication("c1 has dialled for another worker or token"))
     }
 
     @Test func aReplayIsRefused() {
         var later = End(nil, nonce: 3, keys: [6])
-        let error = #expect(throws: HandshakeError.self) { try later.answer(self.offer + self.proofs) }
-        #expect(error?.failure == .authentication)
+        let error = #expect(throws: DialledWorkerHandshake.Failure.self) { try later.answer(self.offer + self.proofs) }
+        #expect(error == .authentication("c1 has dialled for another worker or token"))
     }
 
     @Test func aReflectedProofIsRefused() {
         var server = self.server
-        let error = #expect(throws: HandshakeError.self) { try server.answer(Array(self.proofs.suffix(16))) }
-        #expect(error?.failure == .authentication)
+        let error = #expect(throws: DialledWorkerHandshake.Failure.self) { try server.answer(Array(self.proofs.suffix(16))) }
+        #expect(error == .authentication("the machine there has neither this worker's token nor its invitation"))
     }
 
     @Test func anIdleSpareAcceptsNoData() {
         var worker = self.worker
-        let error = #expect(throws: HandshakeError.self) { try worker.answer(self.proofs + [1]) }
-        #expect(error?.failure == .malformed)
+        let error = #expect(throws: DialledWorkerHandshake.Failure.self) { try worker.answer(self.proofs + [1]) }
+        #expect(error == .malformed("unexpected data on a spare connection"))
     }
 
     @Test func anotherProtocolIsRefusedAtItsFirstByte() {
         var worker = End(nil, nonce: 2, keys: [6])
-        let error = #expect(throws: HandshakeError.self) { try worker.answer(Array("G".utf8)) }
-        #expect(error?.failure == .malformed)
+        let error = #expect(throws: DialledWorkerHandshake.Failure.self) { try worker.answer(Array("G".utf8)) }
+        #expect(error == .malformed("neither TLS nor a gotunnel server"))
+    }
+
+    @Test func theFuzzCorpusReplays() throws {
+        try replayCorpus(of: "DialledWorkerFuzz", through: DialledWorkerCheck.run)
     }
 }

@@ -57,8 +57,13 @@ final class DialledWorkerHandler: ChannelInboundHandler, RemovableChannelHandler
         do {
             for event in try self.handshake.receive(bytes, keys: self.keys()) { self.handle(event, context) }
         } catch {
-            context.fireErrorCaught(error)
-            self.fail(error)
+            let failure: HandshakeError =
+                switch error {
+                case .malformed(let detail): HandshakeError(.malformed, detail)
+                case .authentication(let detail): HandshakeError(.authentication, detail)
+                }
+            context.fireErrorCaught(failure)
+            self.fail(failure)
         }
     }
 

@@ -14,6 +14,11 @@ struct DialledWorkerHandshake {
         case activated
     }
 
+    enum Failure: Error, Equatable {
+        case malformed(String)
+        case authentication(String)
+    }
+
     private enum State {
         // At the worker.
         case awaitingOffer
@@ -65,7 +70,7 @@ struct DialledWorkerHandshake {
         return [Self.activation]
     }
 
-    mutating func receive(_ bytes: ByteBuffer, keys: [AuthenticationKey]) throws(HandshakeError) -> [Event] {
+    mutating func receive(_ bytes: ByteBuffer, keys: [AuthenticationKey]) throws(Failure) -> [Event] {
         self.input.writeImmutableBuffer(bytes)
         var events: [Event] = []
         while self.input.readableBytes > 0, let more = try self.next(Array(keys.prefix(Self.keyLimit))) { events += more }
@@ -73,7 +78,7 @@ struct DialledWorkerHandshake {
     }
 
     /// Nil if the next message is incomplete.
-    private mutating func next(_ keys: [AuthenticationKey]) throws(HandshakeError) -> [Event]? {
+    private mutating func next(_ keys: [AuthenticationKey]) throws(Failure) -> [Event]? {
         switch self.state {
         case .awaitingOffer: return try self.readOffer()
         case .awaitingChallenge(let name):
@@ -85,7 +90,7 @@ struct DialledWorkerHandshake {
         case .awaitingProof(let name, let context):
             guard let tag = self.input.readBytes(length: Self.tagLength) else { return nil }
             guard keys.contains(where: { $0.isValid(tag: tag, for: "worker \(context)") }) else {
-                throw HandshakeError(.authentication, self.meaningOfClose)
+                throw Failure.authentication(self.meaningOfClose)
             }
             self.state = .awaitingActivation
             return [.authenticated(server: name)]
@@ -95,19 +100,19 @@ struct DialledWorkerHandshake {
         case .awaitingConfirmation where self.input.readInteger() == Self.activation:
             self.state = .finished
             return [.activated]
-        default: throw HandshakeError(.malformed, "unexpected data on a spare connection")
+        default: throw Failure.malformed("unexpected data on a spare connection")
         }
     }
 
-    private mutating func readOffer() throws(HandshakeError) -> [Event]? {
+    private mutating func readOffer() throws(Failure) -> [Event]? {
         guard zip(self.input.readableBytesView, Self.signature).allSatisfy(==) else {
-            throw HandshakeError(.malformed, "neither TLS nor a gotunnel server")
+            throw Failure.malformed("neither TLS nor a gotunnel server")
         }
         var rest: ByteBuffer = self.input
         guard let head = rest.readBytes(length: Self.signature.count + self.nonce.count),
             let name = rest.readLengthPrefixedSlice(as: UInt8.self).map(String.init(buffer:))
         else { return nil }
-        guard WireName.isValid(name) else { throw HandshakeError(.malformed, "the server's name is invalid") }
+        guard WireName.isValid(name) else { throw Failure.malformed("the server's name is invalid") }
         self.input = rest
         self.state = .awaitingProofs(name, context: Self.context(name, Array(head.suffix(self.nonce.count)) + self.nonce))
         return [.send(self.nonce)]
@@ -115,14 +120,14 @@ struct DialledWorkerHandshake {
 
     private mutating func readProofs(
         of name: ServerName, context: String, _ keys: [AuthenticationKey]
-    ) throws(HandshakeError) -> [Event]? {
+    ) throws(Failure) -> [Event]? {
         var rest: ByteBuffer = self.input
         guard let count = rest.readInteger(as: UInt8.self), rest.readableBytes >= Int(count) * Self.tagLength else { return nil }
         let tags: [[UInt8]] = (0..<count).compactMap { _ in rest.readBytes(length: Self.tagLength) }
         let proved: AuthenticationKey? = keys.first { key in
             tags.prefix(Self.keyLimit).contains { key.isValid(tag: $0, for: "server \(context)") }
         }
-        guard let proved else { throw HandshakeError(.authentication, "\(name) has dialled for another worker or token") }
+        guard let proved else { throw Failure.authentication("\(name) has dialled for another worker or token") }
         self.input = rest
         self.state = .idle
         return [.send(proved.tag(for: "worker \(context)")), .authenticated(server: name)]

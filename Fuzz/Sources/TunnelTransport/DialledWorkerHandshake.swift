@@ -1,0 +1,1 @@
+../../../Sources/Tunnel/TunnelTransport/DialledWorkers/DialledWorkerHandshake.swift

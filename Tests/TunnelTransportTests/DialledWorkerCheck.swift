@@ -1,0 +1,1 @@
+../../Fuzz/Sources/TransportChecks/DialledWorkerCheck.swift
