@@ -51,4 +51,12 @@ import TunnelWire
         self.dials.forget("b", now: self.start)
         #expect(self.dials.deadline != nil)
     }
+
+    @Test mutating func anAddressOfAPeerThatIsLinkedAtAnotherIsNotUnanswered() {
+        self.dials.configure([self.address], now: self.start)
+        self.dials.failed(self.address, now: self.start, rng: &self.rng)
+        #expect(self.dials.unanswered.map(\.address) == [self.address])
+        self.dials.superfluous(self.address, peer: nil, now: self.start)
+        #expect(self.dials.unanswered.isEmpty)
+    }
 }

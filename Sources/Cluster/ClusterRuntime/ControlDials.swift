@@ -106,6 +106,7 @@ struct ControlDials: Sendable {
         guard self.targets[address] != nil else { return }
         if let name { self.targets[address]?.peer = name }
         self.targets[address]?.isDialling = false
+        self.targets[address]?.failures = 0
         self.targets[address]?.due = now + Self.recheckInterval
         // The member with this address may have been forgotten during the dial.
         self.review(now)
