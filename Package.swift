@@ -350,8 +350,8 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "Daemon", "NodeNetwork", "Settings", "Support", "TunnelClient", "TunnelSession", "TunnelTransport",
-                "TunnelWire", "Logging", "NIOCore",
+                "Addresses", "Daemon", "Identity", "NodeNetwork", "Settings", "Support", "TunnelClient", "TunnelSession",
+                "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",

@@ -148,7 +148,8 @@ final class FakeSource: AdminSource {
             try await withServer { socket, _, _ in
                 for _ in 0..<40 { connections.append(try RawHTTP.connect(unix: socket)) }
             }
-            for connection in connections { close(connection) }
+            defer { for connection in connections { close(connection) } }
+            for connection in connections { try #require(try await RawHTTP.isClosedByPeer(connection)) }
         }
     }
 

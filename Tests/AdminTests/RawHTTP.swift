@@ -39,6 +39,17 @@ enum RawHTTP {
         return await exchange(descriptor, text)
     }
 
+    /// Whether the other end closes or resets the connection without sending anything. It waits for less than an idle timeout.
+    static func isClosedByPeer(_ descriptor: CInt) async throws -> Bool {
+        var byte: UInt8 = 0
+        for _ in 0..<300 {
+            let count = recv(descriptor, &byte, 1, CInt(MSG_DONTWAIT))
+            guard count < 0, errno == EAGAIN else { return count <= 0 }
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        return false
+    }
+
     private static func exchange(_ descriptor: CInt, _ text: String) async -> Answer {
         await withCheckedContinuation { continuation in
             DispatchQueue.global().async {

@@ -24,11 +24,12 @@ import Testing
     }
 
     /// Anyone who is allowed to stop the process can send arbitrary values.
-    @Test(arguments: [Int.max, Int.min, -1]) func absurdNumbersDoNoHarm(number: Int) {
+    @Test(arguments: [Int.max, Int.min, -1]) func absurdNumbersDoNoHarm(number: Int) throws {
         for request in [
             StopRequest(store: number), StopRequest(store: 7, capacity: number), StopRequest(store: number, capacity: number),
         ] {
-            #expect(request.room(besides: 82) ?? 0 >= 0)
+            let room = try #require(request.room(besides: 82))
+            #expect((0...1 << 30).contains(room))
         }
     }
 }

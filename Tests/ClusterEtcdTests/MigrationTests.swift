@@ -94,7 +94,8 @@ struct MigrationTests {
         for server in world.servers.values {
             #expect(Set(server.ports).isSuperset(of: ports) && Set(server.records.keys).isSuperset(of: keys))
         }
-        #expect(world.servers["a"]?.node?.assignments.state.era != .first, "the run never migrated")
+        let era = try #require(world.servers["a"]?.node?.assignments.state.era)
+        #expect(era != .first, "the run never migrated")
     }
 }
 

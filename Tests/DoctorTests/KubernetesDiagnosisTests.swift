@@ -29,7 +29,7 @@ import TunnelWire
         func findings(_ selector: ApiserverFacts.Selector) throws -> [Finding] {
             try self.controller { $0.apiserver?.selector = selector }
         }
-        #expect(try self.controller().allSatisfy { $0.status == .ok })
+        #expect(try Set(self.controller().map(\.status)) == [.ok])
         #expect(try findings(.unset).blames(.egress, .fault, "--egress-selector-config-file"))
         #expect(try findings(.unusable(file: "/e.yaml")).blames(.egress, .fault, "/e.yaml"))
         #expect(try findings(.socket(Self.socket, isVisible: false, isOurs: false)).blames(.egress, .fault, "mount"))
@@ -125,7 +125,7 @@ import TunnelWire
         }
         let route = RouteRow(destination: "10.0.0.11:6443", kind: .intercept)
         let refused = RouteRow(destination: "api:6443", kind: .intercept, state: .refused, reason: "does not resolve")
-        #expect(try findings((route, .connected(names: []))).allSatisfy { $0.status == .ok })
+        #expect(try Set(findings((route, .connected(names: []))).map(\.status)) == [.ok])
         #expect(try findings().blames(.interception, .fault, "server.kubernetes"))
         #expect(try findings((route, .unreachable("timed out"))).blames(.interception, .fault, "meta mark & 0x1000"))
         #expect(try findings((route, .handshakeFailed("reset"))).blames(.interception, .fault, "on the servers"))

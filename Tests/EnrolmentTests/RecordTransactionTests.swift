@@ -127,7 +127,8 @@ import TunnelWire
         try self.invite("*", uses: 5)
         #expect(self.join("w1") == nil)
         #expect(self.join("w1", credential: 101) == "the worker w1 has already joined")
-        #expect(throws: EnrolmentError.self) { try self.invite("w1", 2) }
+        let error = #expect(throws: EnrolmentError.self) { try self.invite("w1", 2) }
+        #expect(error?.description.contains("--replace") == true)
         try self.invite("w1", 2, replaces: true)
         #expect(self.join("w1", by: 2, credential: 101) == nil)
         #expect(self.records.worker("w1")?.key == Self.key(101))

@@ -28,6 +28,7 @@ import Testing
 
     @Test func ipv6IsLeftOutWhereThereIsNone() {
         for ruleset in self.rulesets(hasIPv6: false) {
+            #expect(!ruleset.sets.isEmpty)
             #expect(ruleset.sets.allSatisfy { $0.family == .ipv4 })
             #expect(ruleset.chains[0].rules.count == 3)
         }

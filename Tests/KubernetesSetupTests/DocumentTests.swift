@@ -37,7 +37,8 @@ import Testing
         let text = try Kubeadm.manifest().replacing(
             "    - --secure", with: "    - --egress-selector-config-file=/own\n    - --secure")
         let manifest = try ApiserverManifest(text)
-        #expect(throws: SetupError.self) { try manifest.addingEgress(includingSelector: true) }
+        let error = #expect(throws: SetupError.self) { try manifest.addingEgress(includingSelector: true) }
+        #expect(error?.description.contains("names another egress selector") == true)
         let edited = try manifest.addingEgress(includingSelector: false)
         #expect(edited.flag(ApiserverFlags.selector) == "/own" && edited.mountsSocket)
         #expect(try edited.removingEgress(includingSelector: true, addressTypes: nil).text == text)
@@ -45,7 +46,8 @@ import Testing
 
     @Test func aVolumeNameThatIsTakenIsRefused() throws {
         let manifest = try ApiserverManifest(Kubeadm.manifest().replacing("name: k8s-certs", with: "name: egress-selector"))
-        #expect(throws: SetupError.self) { try manifest.addingEgress(includingSelector: true) }
+        let error = #expect(throws: SetupError.self) { try manifest.addingEgress(includingSelector: true) }
+        #expect(error?.description.contains("has another volume called") == true)
     }
 
     @Test(arguments: [
@@ -96,7 +98,8 @@ import Testing
 
     @Test func anotherSelectorIsRefused() throws {
         let text = try Kubeadm.configuration(egress: true).replacing("value: \(EgressSelector.path)", with: "value: /own")
-        #expect(throws: SetupError.self) { try ClusterConfiguration(text).addingEgress(includingSelector: true) }
+        let error = #expect(throws: SetupError.self) { try ClusterConfiguration(text).addingEgress(includingSelector: true) }
+        #expect(error?.description.contains("names another egress selector") == true)
     }
 
     @Test(arguments: ["", "[", "- 1", "apiVersion: kubeadm.k8s.io/v1"])

@@ -87,7 +87,8 @@ import Testing
 
     @Test func anInvalidResultIsNeverWritten() throws {
         let files = try self.files(main: Self.main + "  admin: {addr: \"127.0.0.1:8080\"}\n")
-        #expect(throws: SettingsError.self) { try files.forward(Endpoint.address("8080"), to: "web") }
+        let error = #expect(throws: SettingsError.self) { try files.forward(Endpoint.address("8080"), to: "web") }
+        #expect(error?.description.contains("admin.addr") == true)
     }
 }
 
@@ -146,7 +147,8 @@ import Testing
         #expect(try settings(added).services.map(\.name) == settings(text).services.map(\.name) + ["web"])
         #expect(try settings(added).services.last?.targets == [target])
         #expect(try SettingsEdit.adding("web", target: target, to: added) == added)
-        #expect(throws: SetupError.self) { try SettingsEdit.adding("web", target: Endpoint.target("81"), to: added) }
+        let error = #expect(throws: SetupError.self) { try SettingsEdit.adding("web", target: Endpoint.target("81"), to: added) }
+        #expect(error?.description.contains("web already leads to") == true)
         let removed = try #require(try SettingsEdit.removing("web", from: added))
         #expect(try settings(removed) == settings(text) && removed.count { $0 == "#" } == text.count { $0 == "#" })
         #expect(try SettingsEdit.removing("web", from: removed) == nil)

@@ -44,7 +44,10 @@ import Testing
     }
 
     @Test func aFileWithoutUfwsChainsIsRefused() {
-        #expect(throws: SetupError.self) { try self.ufw.editing("COMMIT\n", for: FirewallNeeds(mark: 1), prefix: "ufw") }
+        let error = #expect(throws: SetupError.self) {
+            try self.ufw.editing("COMMIT\n", for: FirewallNeeds(mark: 1), prefix: "ufw")
+        }
+        #expect(error?.description.contains("does not declare the chain ufw-before-input") == true)
     }
 
     @Test(

@@ -100,7 +100,7 @@ import Workloads
     func failuresAreNotSlow() {
         var run = SyntheticRun(.slowest(.new, .milliseconds(300)), .failed(.new, .atMost(1)))
         run.request(at: 120, took: 9, fails: true)
-        #expect(Checker.check(run.scenario, run.history).allSatisfy { $0.outcome == .held })
+        #expect(Set(Checker.check(run.scenario, run.history).map(\.outcome)) == [.held])
     }
 
     @Test("a low request rate is not silence")

@@ -36,6 +36,7 @@ import Testing
     }
 
     @Test func othersMayNotReadIt() {
-        #expect(throws: SettingsError.self) { try load("\(strongToken) w1\n", mode: 0o644) }
+        let error = #expect(throws: SettingsError.self) { try load("\(strongToken) w1\n", mode: 0o644) }
+        #expect(error?.description.contains("chmod") == true)
     }
 }

@@ -21,7 +21,7 @@ import Testing
 
     @Test func refusalIsPrintable() {
         let error = #expect(throws: NamePatternError.self) { try NamePattern("\u{1B}[31m" + String(repeating: "x", count: 500)) }
-        #expect((error?.description.utf8.count ?? 0) < 200)
+        #expect((error?.description.utf8.count ?? .max) < 200)
         #expect(error?.description.utf8.allSatisfy { (0x20...0x7E).contains($0) } == true)
     }
 

@@ -102,11 +102,14 @@ import Testing
         let pki = try TestPKI()
         let (chain, key) = (pki.server.certificatePEM, pki.server.keyPEM)
         let damaged = chain + "\n-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+        func load(_ chain: String, _ key: String) throws {
+            _ = try provider.library.makeFactory(
+                for: .client(TLSIdentity(chainPEM: chain, keyPEM: key)), applicationProtocol: nil)
+        }
+        // The libraries' errors differ, so the intact pair shows that the damage is the reason.
+        try load(chain, key)
         for (chain, key) in [(chain, pki.client.keyPEM), (chain, "text"), ("text", key), (damaged, key)] {
-            #expect(throws: (any Error).self) {
-                try provider.library.makeFactory(
-                    for: .client(TLSIdentity(chainPEM: chain, keyPEM: key)), applicationProtocol: nil)
-            }
+            #expect(throws: (any Error).self) { try load(chain, key) }
         }
     }
 }

@@ -1,5 +1,6 @@
 import Addresses
 import Foundation
+import Identity
 import Logging
 import Settings
 import Testing
@@ -109,7 +110,8 @@ import Testing
         try FileManager.default.createDirectory(atPath: self.file.path, withIntermediateDirectories: false)
         let (read, problem) = self.file.load()
         #expect(read.isEmpty && problem?.contains("is not a regular file") == true)
-        #expect(throws: (any Error).self) { try self.file.write([]) }
+        let error = #expect(throws: IdentityProblem.self) { try self.file.write([]) }
+        #expect(error?.description.contains("cannot be written") == true)
     }
 
     @Test func theFileStaysWithinItsBoundAndKeepsWhatWasHeardLast() throws {

@@ -121,7 +121,7 @@ import Testing
         for announcer in ["a", "b", "c", "d", "e"] {
             directory.learn(self.announcement(1, servers), from: announcer, instance: Self.life, at: 1)
         }
-        #expect(directory.learned.allSatisfy { $0.announcement.addresses.count == 256 })
+        #expect(Set(directory.learned.map(\.announcement.addresses.count)) == [256])
     }
 
     @Test func entriesOfAnEarlierRunAreRestoredWhateverTheirAge() throws {

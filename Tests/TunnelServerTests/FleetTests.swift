@@ -211,6 +211,7 @@ private struct Cluster {
         cluster.enrolled = Set((0..<10_000).map { "worker-\($0)" })
         for name in cluster.enrolled where name != "worker-1" { cluster.link(name, to: "c1", bytes: 1) }
         try cluster.run(seconds: 1)
+        #expect(!cluster.reports.isEmpty)
         #expect(cluster.reports.allSatisfy { $0.message.readableBytes < FleetExchange.reportLimit + 1_000 })
         try cluster.run(seconds: 2)
         let ledger = try #require(cluster.servers["c2"]?.ledger)

@@ -10,7 +10,8 @@ import TunnelWire
         var couple = try Couple()
         let old = try couple.openStream()
         couple.acceptor.pressure = .busy
-        #expect(throws: Refusal.self) { try couple.acceptor.open(.test) }
+        let refusal = #expect(throws: Refusal.self) { try couple.acceptor.open(.test) }
+        #expect(refusal?.reason == "the memory budget is nearly exhausted")
         let id = try couple.dialer.open(.test)
         try couple.exchange()
         #expect(couple.dialerEvents == ["refused \(id) busy"])
@@ -152,8 +153,10 @@ import TunnelWire
         let mine = try couple.openStream()
         _ = try couple.acceptor.open(.test)
         try couple.exchange()
-        #expect(throws: Refusal.self) { try couple.dialer.open(.test) }
-        #expect(throws: Refusal.self) { try couple.acceptor.open(.test) }
+        let atDialer = #expect(throws: Refusal.self) { try couple.dialer.open(.test) }
+        #expect(atDialer?.reason == "the session has reached its limit of 2 streams")
+        let atAcceptor = #expect(throws: Refusal.self) { try couple.acceptor.open(.test) }
+        #expect(atAcceptor?.reason == "the session has reached its limit of 2 streams")
         couple.dialer.reset(mine, .cancelled)
         let next = try couple.dialer.open(.test)
         try couple.exchange()
@@ -188,7 +191,8 @@ import TunnelWire
         try couple.exchange()
         #expect(couple.dialerEvents == ["go away", "refused \(crossing) draining"])
         #expect(couple.dialer.isPeerDraining && couple.acceptor.isDraining)
-        #expect(throws: Refusal.self) { try couple.dialer.open(.test) }
+        let refusal = #expect(throws: Refusal.self) { try couple.dialer.open(.test) }
+        #expect(refusal?.code == .draining)
         let other = try couple.acceptor.open(.test)
         try couple.exchange()
         #expect(couple.acceptorEvents == ["accepted \(other)"], "the other direction goes on")

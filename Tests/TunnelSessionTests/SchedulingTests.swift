@@ -114,6 +114,7 @@ import TunnelWire
             try session.take(LinkFrames.ack(session.sent))
         }
         let shares = ids.map { sums[$0] ?? 0 }
+        #expect(shares.allSatisfy { $0 > 0 }, "\(shares)")
         #expect((shares.max() ?? 0) - (shares.min() ?? 0) <= 3 * session.configuration.quantum, "\(shares)")
     }
 

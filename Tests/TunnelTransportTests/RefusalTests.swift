@@ -100,7 +100,7 @@ extension Transport {
                 // The dial still succeeds, and its connection is discarded.
                 let end = try await onThread { try target.answer().drain().end }
                 #expect(end == .reset)
-                #expect(try await bed.serverSnapshots().allSatisfy { $0.streams == 0 })
+                #expect(try await bed.serverSnapshots().map(\.streams) == [0])
             }
         }
 

@@ -39,7 +39,8 @@ import TunnelWire
     @Test(arguments: [[0x81, 1, 65], [0x82, 127, 0, 0, 0, 0, 0, 1, 0, 1]] as [[UInt8]])
     func aTextOrOversizedFrameEndsTheLink(frame: [UInt8]) throws {
         let server = try Self.channel(as: .server)
-        #expect(throws: HandshakeError.self) { try server.writeInbound(ByteBuffer(bytes: frame)) }
+        let error = #expect(throws: HandshakeError.self) { try server.writeInbound(ByteBuffer(bytes: frame)) }
+        #expect(error?.failure == .malformed)
         #expect(!server.isActive)
     }
 
@@ -56,6 +57,7 @@ import TunnelWire
         let request = handshake.request(authority: "tunnel.example.org", path: "/")
         let response = try #require(WebSocketHandshake.response(to: request, on: EmbeddedChannel()))
         try handshake.verify(response)
-        #expect(throws: HandshakeError.self) { try other.verify(response) }
+        let error = #expect(throws: HandshakeError.self) { try other.verify(response) }
+        #expect(error?.description.contains("without accepting our WebSocket key") == true)
     }
 }

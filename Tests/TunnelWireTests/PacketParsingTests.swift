@@ -52,10 +52,12 @@ import TunnelWire
         #expect(try flow() != flow(port: "0051"))
     }
 
-    @Test func portsTellFlowsApartExceptInFragments() {
-        #expect(Self.packet()?.flow != Self.packet(ports: "0001 0003")?.flow)
-        #expect(Self.packet()?.flow == Self.packet(Self.segmented)?.flow)
-        #expect(Self.packet(fragment: "2000")?.flow == Self.packet(fragment: "00b9", ports: "ffff ffff")?.flow)
+    @Test func portsTellFlowsApartExceptInFragments() throws {
+        let flow = try #require(Self.packet()).flow
+        #expect(try #require(Self.packet(ports: "0001 0003")).flow != flow)
+        #expect(Self.packet(Self.segmented)?.flow == flow)
+        let first = try #require(Self.packet(fragment: "2000")).flow
+        #expect(Self.packet(fragment: "00b9", ports: "ffff ffff")?.flow == first)
         #expect(Self.packet(Self.segmented, fragment: "2000") == nil)
     }
 }

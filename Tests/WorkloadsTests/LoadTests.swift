@@ -109,7 +109,7 @@ import Testing
         let all = try records.all("worker-1").filter(\.isRequest)
         #expect(!all.isEmpty && all.allSatisfy { $0.what == .failed })
         #expect(all.contains { $0.why?.hasPrefix("no response within") == true })
-        #expect(all.allSatisfy { ($0.took ?? 0) < 3 })
+        #expect(all.allSatisfy { ($0.took ?? .infinity) < 3 })
     }
 
     @Test("a stream that is down at the end is recorded as stalled")

@@ -52,6 +52,7 @@ struct TrafficStreamTests {
         try await withBackend("one", pace: Self.pace) { backend in
             let traffic = StreamTraffic(plan(backend.patternAddress, count: 20, finishesAtEnd: true))
             let report = try await traffic.run { _ in traffic.stop() }
+            #expect(report.streams.count == 20)
             #expect(report.streams.allSatisfy { $0.end == .finished && $0.endedAtMs != nil }, "\(report.streams)")
             try await until { backend.stats.finished == 20 }
             #expect(backend.stats.corrupt + backend.stats.reset + backend.stats.eof == 0)
@@ -64,6 +65,7 @@ struct TrafficStreamTests {
             let traffic = StreamTraffic(
                 plan(backend.patternAddress, count: 1, finishAfter: .seconds(1) ... .seconds(1), isPaceForBoth: true))
             let streams = try await traffic.run().streams
+            #expect(streams.count == 1)
             // One write at the backend's default pace would be 8 bytes.
             #expect(streams.allSatisfy { $0.end == .finished && $0.bytesDown > 1_000 }, "\(streams)")
         }
@@ -155,12 +157,14 @@ struct TrafficStreamTests {
     func neverOpened() async throws {
         let silent = try await Listener.start { _ in }
         let late = try await StreamTraffic(plan(silent.address, count: 2, openTimeout: .milliseconds(200))).run()
+        #expect(late.streams.count == 2)
         #expect(late.streams.allSatisfy { $0.end == .timeout && $0.openedAtMs == nil && $0.endedAtMs != nil })
         try await silent.stop()
         let opened = Mutex<[Int]>([])
         let refused = try await StreamTraffic(plan(refusedAddress(), count: 2)).run { count in
             opened.withLock { $0.append(count) }
         }
+        #expect(refused.streams.count == 2)
         #expect(refused.streams.allSatisfy { $0.end == .failed && $0.error == "connection refused" })
         #expect(opened.withLock { $0 } == [0])
     }
@@ -189,6 +193,7 @@ struct TrafficStreamTests {
                     let stats = backend.stats
                     return stats.finished + stats.corrupt + stats.reset + stats.eof == 3
                 }
+                #expect(report.streams.count == 3)
                 return (report.streams, backend.stats)
             }
         }

@@ -1,3 +1,5 @@
+import NIOCore
+import NIOPosix
 import TestKit
 import Testing
 
@@ -24,7 +26,10 @@ extension Integration.Cluster {
                 let survivors = group.others(than: linked)
                 try await group.whenMapped([group.mapped, port], at: survivors)
                 // Nothing listens on the dead server's address.
-                await #expect(throws: (any Error).self) { try await NamedBackend.ask(host: linked.bind, port: port) }
+                let error = await #expect(throws: NIOConnectionError.self) {
+                    try await NamedBackend.ask(host: linked.bind, port: port)
+                }
+                #expect(error?.connectionErrors.map { ($0.error as? IOError)?.errnoCode } == [ECONNREFUSED])
                 try await group.agreement(of: survivors, voters: group.servers, least: first.term)
                 try await group.start([linked])
                 try await Self.expectPorts(port, group, "the linked server was killed")

@@ -71,7 +71,7 @@ extension Integration.Cluster {
                 let server = group.servers[0]
                 let token = try Token(group.folder.read("token").trimmingSuffix())
                 for hostName in [Placement.controlHostName, Placement.hostName(loop: 0)] {
-                    let before = try await server.admin.metric(Self.failures) ?? 0
+                    let before = try await server.admin.requiredMetric(Self.failures)
                     let clientHello = HandmadeLink.ClientHello(hostName: hostName)
                     let link = try await HandmadeLink.dial(port: server.linkPort, clientHello: clientHello)
                     try await link.waitForTLS()

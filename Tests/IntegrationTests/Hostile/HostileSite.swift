@@ -90,11 +90,11 @@ struct HostileSite: Sendable {
 
     /// The server's count of failed handshakes for one reason.
     func failures(_ reason: String) async throws -> Int {
-        Int(try await self.pair.serverAdmin.metric("gotunnel_handshake_failures_total{reason=\"\(reason)\"}") ?? 0)
+        Int(try await self.pair.serverAdmin.requiredMetric("gotunnel_handshake_failures_total{reason=\"\(reason)\"}"))
     }
 
     func violations(_ kind: String) async throws -> Int {
-        Int(try await self.pair.serverAdmin.metric("gotunnel_protocol_violations_total{kind=\"\(kind)\"}") ?? 0)
+        Int(try await self.pair.serverAdmin.requiredMetric("gotunnel_protocol_violations_total{kind=\"\(kind)\"}"))
     }
 
     /// Waits until there are at least `count` failures for `reason`.

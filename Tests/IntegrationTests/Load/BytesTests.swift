@@ -45,8 +45,8 @@ extension Integration.LoadTests {
 
             let status = try await pair.serverAdmin.status()
             let resumes = status["sessions"]["resumes"].int ?? 0
-            let resumed = try await pair.clientAdmin.metric("gotunnel_resumed_bytes_total") ?? 0
-            let resumedByServer = try await pair.serverAdmin.metric("gotunnel_resumed_bytes_total") ?? 0
+            let resumed = try await pair.clientAdmin.requiredMetric("gotunnel_resumed_bytes_total")
+            let resumedByServer = try await pair.serverAdmin.requiredMetric("gotunnel_resumed_bytes_total")
             figure(
                 "bytes: \(4 * each >> 20) MiB in all in \(duration.seconds) s, \(cuts.all) cuts (\(cuts.byKind)), of them "
                     + "\(cuts.ofLinks) of a link with a session, \(resumes) resumes, again \(Int(resumed)) B by the client, "

@@ -15,7 +15,8 @@ extension Integration.LoadTests {
             // libdispatch inspects its threads every second.
             try await Task.sleep(for: .milliseconds(2_500))
             #expect(client.isRunning)
-            #expect(try await pair.clientAdmin.status()["streams"].int ?? 0 < 20)
+            let open = try #require(try await pair.clientAdmin.status()["streams"].int)
+            #expect(open < 20)
             try await streams[0].close()
             // Each is served once others have closed.
             for stream in streams.dropFirst() {
@@ -40,7 +41,7 @@ extension Integration.LoadTests {
                 if index < 12 { try await Task.sleep(for: .milliseconds(150)) }
                 try #require(limit - client.openDescriptors > 20)
             }
-            #expect(try await pair.clientAdmin.metric("gotunnel_accept_pauses_total") ?? 0 > 0)
+            #expect(try await pair.clientAdmin.requiredMetric("gotunnel_accept_pauses_total") > 0)
         }
         await echo.stop()
     }

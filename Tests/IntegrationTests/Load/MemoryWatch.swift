@@ -50,7 +50,7 @@ final class MemoryWatch: Sendable {
             let process = try await admin.status()["process"]
             peak.charged = max(peak.charged, process["memory_bytes"].int ?? .max)
             peak.budget = max(peak.budget, process["memory_budget_bytes"].int ?? 0)
-            peak.replayed = max(peak.replayed, Int(try await admin.metric("gotunnel_session_replay_bytes") ?? 0))
+            peak.replayed = max(peak.replayed, Int(try await admin.requiredMetric("gotunnel_session_replay_bytes")))
         }
         peak.serverResident = max(peak.serverResident, try self.pair.server.residentBytes)
         peak.clientResident = max(peak.clientResident, try self.pair.client.residentBytes)

@@ -93,10 +93,10 @@ extension Integration {
                         #expect(try await admin.ctl("reload").end == .exit(0))
                         #expect(program.warnings == 2, "expected another at the reload: \(program.tail)")
                         let metric = "gotunnel_certificate_expiry_timestamp_seconds"
-                        let own = try await admin.metric("\(metric){which=\"own\"}") ?? 0
+                        let own = try await admin.requiredMetric("\(metric){which=\"own\"}")
                         let days = (own - Date().timeIntervalSince1970) / 86_400
                         #expect(days > 19 && days < 20.1, "expected the end in 20 days, not in \(days)")
-                        #expect(try await admin.metric("\(metric){which=\"authority\"}") ?? 0 > own)
+                        #expect(try await admin.requiredMetric("\(metric){which=\"authority\"}") > own)
                     }
                 }
             }

@@ -185,7 +185,7 @@ extension Integration {
                     let opener = role == "server" ? "peer" : "local"
                     #expect(try await admin.metric("gotunnel_streams_opened_total{opener=\"\(opener)\"}") == 1)
                     for direction in ["in", "out"] {
-                        let bytes = try await admin.metric("gotunnel_bytes_total{direction=\"\(direction)\"}") ?? 0
+                        let bytes = try await admin.requiredMetric("gotunnel_bytes_total{direction=\"\(direction)\"}")
                         #expect(bytes >= 5, "bytes \(direction)")
                     }
                     #expect(try await admin.metric("gotunnel_links{state=\"active\"}") == 1)

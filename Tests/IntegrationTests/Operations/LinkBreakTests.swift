@@ -25,7 +25,7 @@ extension Integration {
                 #expect(try await proxy.counts.breaks == 2)
                 let admin = pair.serverAdmin
                 // There are more if this machine stalled for longer than the heartbeat timeout.
-                #expect(try await admin.metric("gotunnel_session_resumes_total") ?? 0 >= 2)
+                #expect(try await admin.requiredMetric("gotunnel_session_resumes_total") >= 2)
                 #expect(try await admin.status()["sessions"]["resumes"].int ?? 0 >= 2)
                 #expect(try pair.client.log.contains("session resumed") && pair.server.log.contains("client resumed its session"))
             }

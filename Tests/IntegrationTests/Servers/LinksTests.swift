@@ -53,7 +53,7 @@ extension Integration {
                 #expect(try server.program.logLines.count { $0.contains("client connected") } == 1)
                 #expect(try !server.program.log.contains("superseded"))
                 // Each additional address is tried once; the client then has no reason to retry for a minute.
-                let shaken = try await server.admin.metric("gotunnel_handshakes_total{result=\"failed\"}") ?? 0
+                let shaken = try await server.admin.requiredMetric("gotunnel_handshakes_total{result=\"failed\"}")
                 #expect(shaken <= Double(others.count), "expected each other address to be dialled once, got \(shaken) dials")
                 #expect(try await stream.finish() == .whole)
             }

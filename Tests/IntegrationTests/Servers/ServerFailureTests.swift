@@ -123,7 +123,7 @@ extension Integration {
         /// Resets the links to these servers and waits until their sessions have resumed.
         private static func reset(_ servers: [GroupServer], of group: ServerGroup) async throws {
             let client = group.clientAdmin
-            let before = try await client.status()["sessions"]["resumes"].int ?? 0
+            let before = try #require(try await client.status()["sessions"]["resumes"].int)
             for server in servers { try await server.proxy?.breakAll(.reset) }
             try await eventually("\(servers.count) sessions to be resumed after \(before)", within: .seconds(20)) {
                 let sessions = try await client.status()["sessions"]
@@ -145,7 +145,7 @@ extension Integration {
                     try await newcomers.more(80)
                 }
                 arrivals.afterMark.expectAllServed(least: 100)
-                let held = try await group.clientAdmin.metric("gotunnel_held_opens_total") ?? 0
+                let held = try await group.clientAdmin.requiredMetric("gotunnel_held_opens_total")
                 #expect(held >= 20, "expected the connections of that time to have been held, got \(held)")
                 try await group.whenReady()
             }
@@ -181,13 +181,13 @@ extension Integration {
                     newcomers.mark()
                     for _ in 0..<3 {
                         try await newcomers.more(34)
-                        let before = try await client.metric(series) ?? 0
+                        let before = try await client.requiredMetric(series)
                         let stalled = try await group.active()
                         try await stalled.proxy?.pause()
                         try await Task.sleep(for: .seconds(1))
                         try await stalled.proxy?.heal()
                         try await eventually("hedged openings, more than \(before)") {
-                            (try await client.metric(series) ?? 0) > before
+                            try await client.requiredMetric(series) > before
                         }
                         try await eventually("a link that is trusted again", within: .seconds(20)) {
                             ["active", "standby"].contains(try await group.link(to: stalled)["state"].text)

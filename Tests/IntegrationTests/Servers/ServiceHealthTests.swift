@@ -23,14 +23,15 @@ extension Integration {
                 arrivals.afterMark.expectAllServed(least: 40)
                 try await (old + others).goOn()
                 let refused = "gotunnel_stream_refusals_total{code=\"unhealthy\"}"
-                let before = try await active.admin.metric(refused) ?? 0
+                let before = try await active.admin.requiredMetric(refused)
                 let later = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()
                     try await newcomers.more(30)
                 }
                 later.afterMark.expectAllServed(least: 30)
                 #expect(!later.afterMark.numbers.contains(active.number))
-                #expect(try await active.admin.metric(refused) ?? 0 == before, "expected \(active.name) not to be asked at all")
+                #expect(
+                    try await active.admin.requiredMetric(refused) == before, "expected \(active.name) not to be asked at all")
                 // One server with a healthy backend is enough.
                 #expect(try await group.clientAdmin.status()["forwards"][0]["healthy"].bool == true)
                 try await active.backend.startAgain()
@@ -71,8 +72,8 @@ extension Integration {
                 }
                 arrivals.afterMark.expectAllServed(least: 30)
                 #expect(arrivals.afterMark.numbers == [standby.number])
-                #expect(try await group.clientAdmin.metric("gotunnel_failovers_total") ?? 0 >= 1)
-                #expect(try await active.admin.metric("gotunnel_stream_refusals_total{code=\"connection_refused\"}") ?? 0 >= 1)
+                #expect(try await group.clientAdmin.requiredMetric("gotunnel_failovers_total") >= 1)
+                #expect(try await active.admin.requiredMetric("gotunnel_stream_refusals_total{code=\"connection_refused\"}") >= 1)
                 #expect(try await old.finish() == [.whole, .whole])
             }
         }

@@ -122,7 +122,9 @@ extension Integration {
                 #expect(refusal.end == .exit(64) && refusal.errors.contains("--keep-token"), "\(refusal)")
                 try await w2.setUp(["join", c1.invite("w2")])
                 let id = "var/lib/gotunnel/client/installation-id"
-                #expect(try await c1.enrolledWorkers() == ["w1", "w2"] && w1.files[id] != w2.files[id])
+                #expect(try await c1.enrolledWorkers() == ["w1", "w2"])
+                let (original, clone) = (try #require(w1.files[id]), try #require(w2.files[id]))
+                #expect(original != clone)
                 #expect(try await self.isReady(w1))
             }
         }

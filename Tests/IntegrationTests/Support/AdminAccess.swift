@@ -57,4 +57,10 @@ struct AdminAccess: Sendable {
         let line = text.split(separator: "\n").first { $0.hasPrefix("\(series) ") }
         return line.flatMap { Double($0.dropFirst(series.utf8.count + 1)) }
     }
+
+    /// Throws if the series is missing, which would otherwise pass for zero.
+    func requiredMetric(_ series: String) async throws -> Double {
+        guard let value = try await self.metric(series) else { throw TestError("there is no metric \(series)") }
+        return value
+    }
 }

@@ -261,7 +261,7 @@ struct ServerGroup: Sendable {
     func hasHedged() async throws -> Bool { try await self.hedgedOpens() > 0 }
 
     private func hedgedOpens() async throws -> Double {
-        try await self.clientAdmin.metric("gotunnel_hedged_opens_total{stage=\"accept\"}") ?? 0
+        try await self.clientAdmin.requiredMetric("gotunnel_hedged_opens_total{stage=\"accept\"}")
     }
 
     /// Opens streams to a server's backend, moving the client back to that server if necessary.

@@ -162,7 +162,8 @@ import TunnelWire
         try couple.exchange()
         try self.moveOver(&couple)
         #expect(couple.acceptor.isDraining && couple.dialer.isPeerDraining)
-        #expect(throws: Refusal.self) { try couple.dialer.open(.test) }
+        let refusal = #expect(throws: Refusal.self) { try couple.dialer.open(.test) }
+        #expect(refusal?.code == .draining)
         couple.acceptor.undrain()
         try couple.exchange()
         #expect(couple.dialerEvents == ["come back"])
@@ -234,7 +235,8 @@ import TunnelWire
         configuration.replayBuffer = 1_000
         var dialer = try Session(thawing: couple.dialer.freeze().handedOver(), configuration: configuration, now: .start)
         #expect(dialer.streamCount == 2)
-        #expect(throws: Refusal.self) { try dialer.open(.test) }
+        let refusal = #expect(throws: Refusal.self) { try dialer.open(.test) }
+        #expect(refusal?.reason == "the session has reached its limit of 1 streams")
         couple.acceptor.detach(now: .start)
         try couple.acceptor.attach(peerReceived: dialer.received, now: .start)
         try dialer.attach(peerReceived: couple.acceptor.received, now: .start)

@@ -134,6 +134,7 @@ extension Transport {
                 #expect(own.failure == .unwanted && own.detail.hasPrefix("this server dialled itself"))
                 let told = try await ends[0].bluntDial(port: ends[0].port)
                 #expect(told.failure == .unwanted && told.heard?.code == .superseded)
+                try await eventually("the acceptor reports it") { !ends[0].observer.kinds.isEmpty }
                 #expect(ends[0].observer.kinds.allSatisfy { $0 == .unwanted })
             }
         }
