@@ -21,7 +21,10 @@ DEBUG, RELEASE, BOTH = ["debug"], ["release"], ["release", "debug"]
 
 # Patterns for the IDs of Swift tests. The jobs named "others" run whatever no pattern names, so a new test cannot be missed.
 PURE = r"^(ClusterCore|Recovery|Simulation|TunnelSession|TunnelWire)Tests\."
-SOCKETS = r"^(Admin|TunnelTransport|Workloads)Tests\."
+# These have real timeouts, which would expire while property tests keep every thread busy.
+SOCKETS = (
+    r"^((Admin|TunnelTransport|Workloads)Tests\."
+    r"|TunnelServerTests\.(AccessEnforcer|SecretRotation|StreamDispatcher)Tests/)")
 SCENARIOS = r"^ScenariosTests\."
 TEST_KIT = r"^TestKitTests\."
 INTEGRATION = r"^IntegrationTests\."
@@ -158,7 +161,7 @@ LONG = [
         Job(IN_FULL + "GOTUNNEL_OTHER_TLS_PROVIDER=1 " + swift("TunnelTransportTests|Integration/(Hostile|Certificate)Tests/")),
     ]),
     Suite("leaks", "10 000 handshakes under AddressSanitizer", DEBUG, 1500, [Job("scripts/test-leaks")]),
-    Suite("fuzz", f"fuzz targets, {FUZZ_SECONDS} s each", ["fuzz"], FUZZ_SECONDS * 17 + 300, [
+    Suite("fuzz", f"fuzz targets, {FUZZ_SECONDS} s each", ["fuzz"], FUZZ_SECONDS * 19 + 300, [
         Job(f"scripts/fuzz {FUZZ_SECONDS}"),
     ]),
     Suite("mutants", "the simulator notices injected bugs (builds)", [], 5400, [Job("scripts/mutants")]),

@@ -65,10 +65,13 @@ struct Stranger: Sendable {
         }
         #expect(theirs.contains("WARNING") && (isKnown || theirs.contains("reason=\(cause) ")), "\(theirs)")
         #expect(own.isRunning, "expected it to serve its clients and to try again")
-        let status = try await server.admin.status()
+        // It logs the refusal just before it concludes that no peer has settings for it.
+        let status = try await eventually("\(server.name) to be ready", within: .seconds(20)) {
+            let status = try await server.admin.status()
+            return status["ready"].bool == true ? status : nil
+        }
         // The refused address is listed once the status has been refreshed.
         #expect(status["peers"].items.allSatisfy { $0["state"].text == "unlinked" }, "\(status)")
-        #expect(status["ready"].bool == true, "\(status)")
         #expect(status["role"].text != "follower" || status["leader"] == .null, "\(status)")
         for member in group.servers where member !== server && group.deployment.process(member.name) != nil {
             let known = try await member.admin.status()["peers"].items
