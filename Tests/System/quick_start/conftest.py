@@ -25,7 +25,6 @@ def sandbox(request, debs):
     with systemd_sandbox(*root, "--bind", debs) as sandbox:
         sandbox.run("ip", "address", "add", "203.0.113.11/32", "dev", "lo")
         sandbox.run("mkdir", "-p", "/var/cache/apt/archives/partial", "/var/log/apt")
-        # Indexing the manual pages takes longer than the tests.
         yield sandbox
 
 
