@@ -30,6 +30,32 @@ import Testing
         #expect(self.plan().rows().filter { $0.state == .refused }.map(\.destination) == ["192.168.1.1", "192.168.1.10"])
     }
 
+    @Test(arguments: [("198.18.0.5", "198.19.0.0/24"), ("198.19.77.7", "198.19.0.0/24"), ("203.0.113.11", "198.19.0.0/16")])
+    mutating func behindFakeIPsOnlyTheUsedRangeIsRouted(link: String, routed: String) throws {
+        self.assignment.usedRanges = [try #require(CIDR("198.19.0.0/24"))]
+        let plan = self.plan(.worker(linkPorts: [17_000], linkAddresses: [try #require(IPAddress(link))]))
+        #expect(plan.ranges.map(\.description) == [routed])
+        #expect(plan.routedHosts.map(\.description).contains("198.19.255.254") == routed.hasSuffix("/24"))
+    }
+
+    @Test(arguments: [
+        (["198.19.0.2/32"], true), (["10.0.0.1/32"], true), (["198.19.0.2/32", "0.0.0.0/0"], false), (["10.9.0.0/24"], false),
+    ])
+    func anOverlaysTableHasNodesAndNoDefaultRoute(destinations: [String], isOverlay: Bool) {
+        #expect(
+            self.plan().leadsToNodes(destinations.compactMap { CIDR($0) }.map { Route(destination: $0, table: 77) }) == isOverlay)
+    }
+
+    @Test mutating func anOrdinaryNodesDeviceHasAnAddressOnlyBesideCilium() throws {
+        let address = try #require(IPAddress("192.168.1.10"))
+        self.assignment = NodeAssignment(address: address, ranges: self.assignment.ranges, hosts: self.assignment.hosts)
+        var plan = self.plan()
+        plan.interfaceNames = [2: "eth0", 3: "flannel.1"]
+        #expect(plan.deviceAddress == nil)
+        plan.interfaceNames[3] = "cilium_host"
+        #expect(plan.deviceAddress == address)
+    }
+
     @Test func linksAndDNSPassTheHostsTable() {
         let rules = self.plan().rules.sorted { $0.priority < $1.priority }
         let exemptions = rules.prefix { $0.action == .goto(rules[rules.count - 1].priority) }
@@ -76,7 +102,7 @@ import Testing
 
     @Test func refusalsAreCountedAcrossANewTableAndHaveBoundedSeries() {
         var refused = RefusedPorts()
-        let port = RefusedPorts.Port(transport: .tcp, number: 9_100)
+        let port = TransportPort(transport: .tcp, number: 9_100)
         for count in [3, 5, 1] { refused.update([port: count]) }
         #expect(refused.takeUncounted() == [port: 6])
         for number in 1...100 { refused.update([.init(transport: .tcp, number: number): 1]) }

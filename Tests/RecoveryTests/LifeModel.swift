@@ -36,7 +36,7 @@ struct LifeModel: Equatable {
     var invitations: [Int: Invitation] = [:]
     var voters: Set<String> = ["c1"]
     var settings = ""
-    var hasDirectLinks = false
+    var hasInitDefaults = false
 
     /// Each as `NAME ADDRESS`.
     func dialled(at now: Int64) -> Set<String> {

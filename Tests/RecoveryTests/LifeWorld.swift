@@ -37,8 +37,8 @@ struct LifeWorld {
         self.rng = SeededGenerator(seed: seed)
         self.stored.state.cluster = .random(using: &self.rng)
         self.setVoters()
-        self.model.hasDirectLinks = true
-        try self.commit { $0.enableDirectLinksByDefault() }
+        self.model.hasInitDefaults = true
+        for choice in InitDefault.allCases { try self.commit { $0.turnOn(byDefault: choice) } }
     }
 
     private var records: Records { self.stored.state.records ?? [:] }
@@ -203,8 +203,9 @@ struct LifeWorld {
             self.log.append("export")
             let bytes = try AdminJSON.encode(EnrolmentBackup(self.records, cluster: nil))
             self.export = EnrolmentBackup(parsing: bytes).map { ($0, self.model) }
+            try self.expect("pod ports in the export", self.export?.file.podPortsByDefault, self.model.hasInitDefaults)
             return try self.expect(
-                "direct links in the export", self.export?.file.directLinksByDefault, self.model.hasDirectLinks)
+                "direct links in the export", self.export?.file.directLinksByDefault, self.model.hasInitDefaults)
         }
         self.log.append("import")
         var queue = try export.file.importedWorkers()[...]
@@ -244,7 +245,9 @@ struct LifeWorld {
         let dialled = self.knownTargets.filter { !self.targets.keys(of: $0, now: self.time).isEmpty }
         try self.expect("dialled", Set(dialled.map { "\($0.worker) \($0.address)" }), self.model.dialled(at: self.now))
         try self.expect("settings", StoredSettings(in: records)?.text, self.model.settings)
-        try self.expect("direct links", records.hasDirectLinksByDefault, self.model.hasDirectLinks)
+        for choice in InitDefault.allCases {
+            try self.expect(choice.key, records.isOn(byDefault: choice), self.model.hasInitDefaults)
+        }
         try self.expect("voters", Set(self.stored.voters.voters.map(\.name)), self.model.voters)
     }
 

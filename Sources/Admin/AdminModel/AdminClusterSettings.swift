@@ -19,6 +19,8 @@ package struct SettingsDocument: Codable, Sendable, Equatable {
     package var text: String
     /// True if direct links are on while the text does not say, as `gotunnelctl init` chooses; absent otherwise.
     package var directLinksByDefault: Bool?
+    /// The same for `pod_ports`.
+    package var podPortsByDefault: Bool?
 
     package init(revision: UInt64, text: String) { (self.revision, self.text) = (revision, text) }
 

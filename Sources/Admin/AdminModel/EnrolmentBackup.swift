@@ -38,6 +38,8 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
     package var addresses: [String: String]?
     /// What applies while the settings have no `direct_links`; nil from versions before 0.5.0.
     package var directLinksByDefault: Bool?
+    /// The same for `pod_ports`.
+    package var podPortsByDefault: Bool?
 
     package init(workers: [Worker], settings: String? = nil, cluster: String? = nil) {
         (self.workers, self.settings, self.cluster) = (workers, settings, cluster)

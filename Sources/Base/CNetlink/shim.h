@@ -1,11 +1,13 @@
 #pragma once
 #include <linux/fib_rules.h>
+#include <linux/inet_diag.h>
 #include <linux/net_namespace.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
+#include <linux/sock_diag.h>
 
 // <sched.h> shows it only to programs that define _GNU_SOURCE before anything else.
 int setns(int descriptor, int type);

@@ -1,17 +1,8 @@
 import Addresses
 import ClusterAPI
 
-private let directLinksKey: String = "init/direct-links"
-
-extension Records {
-    /// What applies while the cluster settings have no `direct_links`.
-    package var hasDirectLinksByDefault: Bool { self[directLinksKey] != nil }
-}
-
 /// The records that decide who dials whom.
 extension RecordTransaction {
-    package mutating func enableDirectLinksByDefault() { self.write(directLinksKey, [1]) }
-
     /// Changes where the servers dial a worker. Returns false if they dial there already.
     package mutating func readdress(_ name: String, to address: HostPort) throws(EnrolmentError) -> Bool {
         let key: String = RecordKind.worker.key(name)

@@ -12,6 +12,7 @@ package struct Interface: Sendable {
 
     package let name: String
     package let index: UInt32
+    package let mtu: Int
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?
     /// The ID of the network namespace that has its peer or parent, if that is another.
@@ -48,6 +49,7 @@ package struct Interface: Sendable {
         let kind = NetlinkAttributes(attributes[IFLA_LINKINFO])
         self.name = attributes[IFLA_IFNAME]?.text ?? ""
         self.index = body.dropFirst(4).integer(UInt32.self)
+        self.mtu = Int(attributes[IFLA_MTU]?.integer(UInt32.self) ?? 0)
         self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
         self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
         self.hasCarrier = attributes[IFLA_CARRIER]?.first == 1

@@ -102,6 +102,10 @@ package enum Statement: Equatable, Sendable {
         case ipip = 4
         case tcp = 6
         case udp = 17
+        case gre = 47
+        case esp = 50
+        case ah = 51
+        case sctp = 132
     }
 
     case transport(Transport)
@@ -109,7 +113,10 @@ package enum Statement: Equatable, Sendable {
     case destination(in: Ruleset.NamedSet)
     case source(in: Ruleset.NamedSet)
     case destinationPort(ClosedRange<Int>)
+    /// That of the connection's first packet, before DNAT.
+    case originalDestinationPort(ClosedRange<Int>)
     case inputInterface(String)
+    /// The name may end in `*`.
     case outputInterface(String)
     /// It belongs to a connection that has had a reply, or is an ICMP error about one.
     case established

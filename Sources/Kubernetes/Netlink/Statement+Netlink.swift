@@ -8,10 +8,12 @@ extension Statement {
         case .destination(let set): Self.lookup(in: set, isSource: false)
         case .source(let set): Self.lookup(in: set, isSource: true)
         case .destinationPort(let ports):
-            [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2)]
-                + (ports.count == 1
-                    ? [.equals(.port(ports.lowerBound))]
-                    : [.equals(.port(ports.lowerBound), NFT_CMP_GTE), .equals(.port(ports.upperBound), NFT_CMP_LTE)])
+            [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2)] + Self.isWithin(ports)
+        case .originalDestinationPort(let ports):
+            [
+                .expression(
+                    "ct", .init(NFTA_CT_KEY, .network(NFT_CT_PROTO_DST)), .register(NFTA_CT_DREG), .init(NFTA_CT_DIRECTION, [0]))
+            ] + Self.isWithin(ports)
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
@@ -83,7 +85,14 @@ extension Statement {
     }
 
     private static func interfaceName(_ name: String) -> [UInt8] {
-        Array((Array(name.utf8) + [UInt8](repeating: 0, count: 16)).prefix(16))
+        name.hasSuffix("*")
+            ? Array(name.utf8.dropLast()) : Array((Array(name.utf8) + [UInt8](repeating: 0, count: 16)).prefix(16))
+    }
+
+    private static func isWithin(_ ports: ClosedRange<Int>) -> [NetlinkAttribute] {
+        ports.count == 1
+            ? [.equals(.port(ports.lowerBound))]
+            : [.equals(.port(ports.lowerBound), NFT_CMP_GTE), .equals(.port(ports.upperBound), NFT_CMP_LTE)]
     }
 
     private static func hasAny(of bits: [UInt8]) -> [NetlinkAttribute] {

@@ -8,7 +8,7 @@ package enum AdmittedTraffic {
     /// They lead to pods, which the overlay reaches anyway.
     static let serviceNodePorts: ClosedRange<Int> = 30_000...32_767
     /// BGP, Cilium's health checks, Typha, the apiserver and the kubelet.
-    private static let nodePorts: [Int] = [179, 4_240, 5_473, 6_443, 10_250]
+    static let nodePorts: [Int] = [179, 4_240, 5_473, 6_443, 10_250]
 
     static var overlays: [Ruleset.Rule] {
         Self.overlayPorts.map { [Statement.transport(.udp), .destinationPort($0...$0)] } + [[.transport(.ipip)]]

@@ -20,6 +20,10 @@ package struct NodeAssignment: Sendable, Equatable {
     package var clusterPorts: [PortRange] = []
     /// On a worker: what each host admits besides. Not stored, because without a server no host is reached.
     package var hostPorts: [IPAddress: Set<PortRange>] = [:]
+    /// `pod_ports` of the cluster settings.
+    package var opensPodPorts: Bool = false
+    /// On a worker: the part of `ranges` that has workers; empty if no server says.
+    package var usedRanges: [CIDR] = []
     /// On a worker: the CNI's address pools. Not stored.
     package var podRanges: [CIDR] = []
     /// On a worker: whether the pods have IPv6 addresses too.
@@ -45,6 +49,8 @@ package struct NodeAssignmentFile: Sendable {
         var aliases: [String]?
         var clusterPorts: [String]?
         var isDualStack: Bool?
+        var opensPodPorts: Bool?
+        var usedRanges: [String]?
     }
 
     private let file: VersionedFile<Document>
@@ -69,6 +75,8 @@ package struct NodeAssignmentFile: Sendable {
         assignment.aliases = addresses(document.aliases ?? [])
         assignment.clusterPorts = document.clusterPorts?.compactMap { PortRange($0) } ?? []
         assignment.isDualStack = document.isDualStack ?? false
+        assignment.opensPodPorts = document.opensPodPorts ?? false
+        assignment.usedRanges = document.usedRanges?.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 } ?? []
         return assignment
     }
 
@@ -78,7 +86,8 @@ package struct NodeAssignmentFile: Sendable {
             hosts: assignment.hosts.map(\.description),
             internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description),
             aliases: assignment.aliases.map(\.description), clusterPorts: assignment.clusterPorts.map(\.description),
-            isDualStack: assignment.isDualStack)
+            isDualStack: assignment.isDualStack, opensPodPorts: assignment.opensPodPorts,
+            usedRanges: assignment.usedRanges.map(\.description))
         try self.file.save(document, isIndented: false)
     }
 

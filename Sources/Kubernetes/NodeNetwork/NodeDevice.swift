@@ -47,6 +47,7 @@ package final class NodeDevice: Sendable {
         /// Of the device that this process has open.
         var attached: UInt32?
         var saved: NodeAssignment?
+        var cgroups = PodCgroups()
         var enforced: (assignment: NodeAssignment, side: NodePlan.Side, generation: Int?)?
     }
 
@@ -97,6 +98,8 @@ package final class NodeDevice: Sendable {
     package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
 
     package var lanAddresses: [Locator.Local] { self.state.withLock { $0.applied?.plan }?.lanAddresses ?? [] }
+    /// Where host-network pods listen, if the cluster opens those ports.
+    package var podPorts: [Int] { Set(self.state.withLock { $0.applied?.plan.podPorts }?.map(\.number) ?? []).sorted() }
     /// For `status`; nil until the device is open.
     package var offloadPath: String? { self.packets.offloadPath?.rawValue }
     package var isUp: Bool { self.state.withLock { $0.applied != nil } }
@@ -170,7 +173,7 @@ package final class NodeDevice: Sendable {
         }
     }
 
-    private static func counter(of port: RefusedPorts.Port, in registry: MetricsRegistry) -> MetricsRegistry.Counter {
+    private static func counter(of port: TransportPort, in registry: MetricsRegistry) -> MetricsRegistry.Counter {
         registry.counter(
             "gotunnel_node_network_refused_total", help: "Packets from workers that the filter has refused.",
             labels: [("protocol", "\(port.transport)"), ("port", port.number == 0 ? "other" : "\(port.number)")])
@@ -180,7 +183,7 @@ package final class NodeDevice: Sendable {
     /// its rules then stay: the kubelet needs the address, and a controller its fallback route.
     /// - Parameters:
     ///   - consumers: get the packets that the device sends.
-    ///   - onChange: called when `isUp`, `problem` or the machine's addresses have changed.
+    ///   - onChange: called when `isUp`, `problem`, `podPorts` or the machine's addresses have changed.
     package func start(
         consumers: [PacketDevice.Consumer], onChange: @escaping @Sendable () -> Void
     ) async -> Task<Void, Never> {
@@ -240,7 +243,9 @@ package final class NodeDevice: Sendable {
             self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
         }
         let plans: (old: NodePlan?, new: NodePlan?) = (before.applied?.plan, after.applied?.plan)
-        if isNews || plans.new?.ownIPv4Addresses != plans.old?.ownIPv4Addresses || plans.new?.uplinks != plans.old?.uplinks {
+        if isNews || plans.new?.ownIPv4Addresses != plans.old?.ownIPv4Addresses || plans.new?.uplinks != plans.old?.uplinks
+            || plans.new?.podPorts != plans.old?.podPorts
+        {
             onChange()
         }
     }
@@ -260,7 +265,14 @@ package final class NodeDevice: Sendable {
         _ opened: inout DeviceWriter?
     ) throws(KernelError) -> Applied {
         let (name, generation) = (NodeNetworkSettings.interface, self.changes?.generation)
-        if let earlier, let enforced = progress.enforced, generation != nil, enforced == (assignment, side, generation) {
+        // The kernel announces no new listener. Without its modules for ss(8), no port is opened.
+        let sockets: [BoundSocket] = assignment.opensPodPorts ? (try? BoundSocket.all()) ?? [] : []
+        let podPorts: [TransportPort] = PodPorts.select(
+            from: sockets, at: Set([assignment.address, assignment.internalIP].compactMap(\.self)),
+            pods: progress.cgroups.pods(among: Set(sockets.map(\.cgroup))))
+        if let earlier, earlier.plan.podPorts == podPorts, let enforced = progress.enforced, generation != nil,
+            enforced == (assignment, side, generation)
+        {
             try progress.kernel.enforce(earlier.ruleset)
             return earlier
         }
@@ -269,7 +281,7 @@ package final class NodeDevice: Sendable {
         var plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
         // A device that works already keeps its address. Its routes give way to the host's networks.
         if index == nil || plan.isOrdinaryNode, let problem = plan.problem { throw KernelError(problem) }
-        plan.ownPorts = self.settings.allowedPorts
+        (plan.ownPorts, plan.podPorts) = (self.settings.allowedPorts, podPorts)
         try NodeKernel.survey(for: &plan, device: index)
         let ruleset = NodeRules(plan: plan).ruleset
         try progress.kernel.enforce(ruleset)

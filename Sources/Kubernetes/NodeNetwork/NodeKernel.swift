@@ -9,6 +9,9 @@ import Settings
 package struct NodeKernel: Sendable {
     private var installed: (ruleset: Ruleset, listing: Nftables.Listing)?
 
+    /// Each costs a request. A CNI such as AWS's has one for every pod.
+    private static let sourceRuleLimit: Int = 16
+
     /// The filter comes first, so that no packet passes without it.
     mutating func enforce(_ ruleset: Ruleset) throws(KernelError) {
         if let installed, installed.ruleset == ruleset, try Nftables.listing(of: ruleset) == installed.listing { return }
@@ -19,8 +22,7 @@ package struct NodeKernel: Sendable {
     static func enforce(_ plan: NodePlan, on interface: Interface, addresses: [IPAddress]) throws(KernelError) {
         // Replies can come by another path than their requests. Without a fallback, packets must not leak to the default route.
         try interface.bringUp(with: [.reversePathFilter: 2, .ignoreRoutesWithLinkDown: plan.fallback == nil ? 0 : 1])
-        // A CNI looks for the interface that has the InternalIP, and must go on finding an ordinary Node's own.
-        let wanted: IPAddress? = plan.isOrdinaryNode ? nil : plan.assignment.address
+        let wanted: IPAddress? = plan.deviceAddress
         for stale in addresses where stale != wanted && stale != plan.uniqueLocalAddress {
             try interface.change(RTM_DELADDR, stale)
         }
@@ -28,14 +30,23 @@ package struct NodeKernel: Sendable {
         // It fails where IPv6 is disabled, and IPv4 works without it.
         if let address = plan.uniqueLocalAddress, !addresses.contains(address) { try? interface.change(RTM_NEWADDR, address) }
         // The exemptions of the links come before the routes that would capture them.
-        try Self.set(plan.rules, NodePlan.tables(plan.intercept))
+        try Self.set(plan.rules, then: plan.finalRules, NodePlan.tables(plan.intercept))
         try Self.set(plan.routes(through: interface.index), NodePlan.tables(plan.intercept))
     }
 
     /// Adds what the plan needs to know of this machine's interfaces, rules and routes.
     static func survey(for plan: inout NodePlan, device: UInt32?) throws(KernelError) {
         for interface in try Interface.all() { plan.interfaceNames[interface.index] = interface.name }
-        plan.priorities = RulePriorities(among: try RoutingRule.all(.ipv4), table: UInt32(plan.intercept.routeTable))
+        let rules: [RoutingRule] = try RoutingRule.all(.ipv4)
+        plan.priorities = RulePriorities(among: rules, table: UInt32(plan.intercept.routeTable))
+        for rule in rules.filter({ !$0.isProtected && !$0.isInverted && $0.mask == 0 && $0.source != nil }).prefix(
+            Self.sourceRuleLimit)
+        {
+            guard let table = rule.table, table != Route.mainTable, let source = rule.source else { continue }
+            if plan.leadsToNodes(try Route.all(in: table, .ipv4)), !plan.overlaySources.contains(source) {
+                plan.overlaySources.append(source)
+            }
+        }
         for host in plan.routedHosts {
             // DNS is exempt, so it shows the route that the machine has by itself.
             let route = try Route.lookUp(host, .init(udpPort: NodePlan.dnsPort), showsEntry: true)
@@ -43,8 +54,8 @@ package struct NodeKernel: Sendable {
         }
     }
 
-    static func refusedPorts() throws(KernelError) -> [RefusedPorts.Port: Int] {
-        var counts: [RefusedPorts.Port: Int] = [:]
+    static func refusedPorts() throws(KernelError) -> [TransportPort: Int] {
+        var counts: [TransportPort: Int] = [:]
         for transport in NodeRules.refusedTransports {
             for (number, count) in try Nftables.counts(of: NodeRules.refusedPorts(transport), in: NodeRules.table) {
                 counts[.init(transport: transport, number: number)] = count
@@ -70,13 +81,25 @@ package struct NodeKernel: Sendable {
         file?.remove()
     }
 
-    private static func set(_ wanted: [RoutingRule], _ tables: ClosedRange<UInt32>) throws(KernelError) {
+    /// - Parameter last: further rules of one priority, which must follow all others of it.
+    private static func set(
+        _ first: [RoutingRule], then last: [RoutingRule] = [], _ tables: ClosedRange<UInt32>
+    ) throws(KernelError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         // At the usual priority, also those for an earlier route_table.
         let found = try RoutingRule.all(.ipv4).filter {
             RulePriorities.isOwn($0, tables: tables) || $0.isProtected && $0.priority == RulePriorities().lookups
         }
-        let present = Set(found)
+        var present = Set(found)
+        // Rules of one priority apply in the order in which they were added.
+        if !present.isSuperset(of: first)
+            || !found.filter({ $0.priority == last.first?.priority }).suffix(last.count).elementsEqual(last)
+        {
+            for rule in last.reversed() where present.remove(rule) != nil {
+                try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
+            }
+        }
+        let wanted: [RoutingRule] = first + last
         let stale = present.subtracting(wanted)
         // Not exclusively: the kernel takes a rule for a duplicate of any that has more selectors.
         for rule in wanted where !present.contains(rule) {

@@ -50,6 +50,7 @@ extension NodePlan {
             // Cilium moves the rule of the local table behind these.
             RoutingRule(priority: self.priorities.exemptions, action: skip, destination: CIDR(self.assignment.address)),
         ]
+        rules += self.overlaySources.map { RoutingRule(priority: self.priorities.exemptions, action: skip, source: $0) }
         if case .worker(let ports, _) = self.side, self.isRemote {
             // The links must not enter the device that they carry, and neither must the DNS queries that they wait for.
             rules += ports.union([Self.dnsPort]).sorted().compactMap { Self.selector($0...$0) }.map {
@@ -61,6 +62,33 @@ extension NodePlan {
         return rules
             + self.assignment.ranges.map {
                 RoutingRule(priority: self.priorities.lookups, action: self.lookUpAll, destination: $0)
+            }
+    }
+
+    /// They follow all other lookups, in this order.
+    ///
+    /// Cilium's eBPF asks the routing rules where a pod's packet goes, and bypasses the marks of `NodeRules`. Its question has
+    /// no protocol, which a real packet always has, or else it has the port.
+    var finalRules: [RoutingRule] {
+        guard self.routedHosts.count > self.tunnelledHosts.count else { return [] }
+        let (priority, skip) = (self.priorities.lookups, RoutingRule.Action.goto(self.priorities.end))
+        let ports: [RoutingRule] = AdmittedTraffic.nodePorts.map {
+            RoutingRule(priority: priority, action: self.lookUpAll, transport: .tcp, destinationPorts: $0...$0)
+        }
+        let transports: [Statement.Transport] = [.tcp, .udp, .icmp, .gre, .esp, .ah, .sctp]
+        return [RoutingRule(priority: priority, action: skip, isForOwnPackets: true)] + ports
+            + transports.map { RoutingRule(priority: priority, action: skip, transport: $0) }
+            + [RoutingRule(priority: priority, action: self.lookUpAll, isForOwnPackets: true, isInverted: true)]
+    }
+
+    /// Whether another program's table leads to Nodes, as that of kube-router does for the replies of pods. Those must take its
+    /// overlay: in the device they would have a pod's address. A VPN's or an uplink's table has a default route instead.
+    func leadsToNodes(_ routes: [Route]) -> Bool {
+        !routes.contains { $0.destination.length <= 1 }
+            && routes.contains { route in
+                let address: IPAddress = route.destination.network
+                return route.destination.length == 32
+                    && (self.isInRanges(address) || self.isRemote && self.assignment.hosts.contains(address))
             }
     }
 
@@ -89,7 +117,9 @@ extension NodePlan {
                 destinationPorts: destinationPorts)
         }
         let sent = AdmittedTraffic.overlayPorts.map { $0...$0 } + self.assignment.clusterPorts.map { $0.first...$0.last }
-        let served = [AdmittedTraffic.serviceNodePorts] + self.allowedPorts.map { $0.first...$0.last }
+        let served: [ClosedRange<Int>] =
+            [AdmittedTraffic.serviceNodePorts] + self.allowedPorts.map { $0.first...$0.last }
+            + self.podPorts.filter { $0.transport == .udp }.map { $0.number...$0.number }
         return [RoutingRule(priority: priority, action: self.lookUpAll, source: CIDR(.any), transport: .ipip)]
             + Set(sent.compactMap(Self.selector)).map { udp(to: $0) }
             + Set(served.compactMap(Self.selector)).map { udp(from: $0) }

@@ -9,9 +9,12 @@ extension NodePlan {
         for range in self.assignment.ranges {
             let routed = range.subtracting(exclusions)
             let failure: String? = routed.lazy.compactMap { misrouted[$0] }.first
-            if !routed.isEmpty { rows.append(Self.row(range, via: "tunnel", failure == nil ? .ok : .offline, failure)) }
+            if !routed.isEmpty {
+                rows.append(Self.row(range, via: "tunnel", failure == nil ? .ok : .offline, failure ?? self.fakeIPs))
+            }
             rows += range.subtracting(routed).map { Self.row($0, via: nil, .refused, self.reason(forExcluding: $0)) }
         }
+        rows += self.podPorts.map { Self.row($0, via: "host-network pod", .ok, nil) }
         guard self.isRemote else { return rows }
         return rows + self.assignment.hosts.filter { !self.isInRanges($0) }.map { self.row(of: $0, failure: misrouted[CIDR($0)]) }
     }
@@ -40,6 +43,13 @@ extension NodePlan {
         return
             "a server's address overlaps node_cidr here, as behind a proxy with fake IPs, so a Node with this address is out of "
             + "reach; give the proxy another range, or choose another node_cidr"
+    }
+
+    private var fakeIPs: String? {
+        let link: IPAddress? = self.linkAddresses.first { link in self.wholeRanges.contains { $0.contains(link) } }
+        guard let link, self.assignment.ranges != self.wholeRanges else { return nil }
+        return "a server's name resolves to \(link), as behind a proxy with fake IPs, so only this part of node_cidr is routed. "
+            + "A site whose fake IP falls into it is out of reach; give the proxy another range, or choose another node_cidr"
     }
 
     private var lackOfFallback: String? {

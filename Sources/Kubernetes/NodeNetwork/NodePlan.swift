@@ -11,25 +11,41 @@ package struct NodePlan: Sendable {
     }
 
     let assignment: NodeAssignment
+    /// Behind a proxy with fake IPs, `assignment` has only the part of these that is in use.
+    let wholeRanges: [CIDR]
     let side: Side
     let intercept: InterceptSettings
     /// The device itself is not among them.
     let host: HostNetworks
     /// `allow_ports` of this machine's own file.
     var ownPorts: [PortRange] = []
+    /// Where its host-network pods listen, if the cluster opens those ports.
+    var podPorts: [TransportPort] = []
+    /// The sources for which the CNI has routes of its own to other Nodes.
+    var overlaySources: [CIDR] = []
     /// By host, the prefix length of the route that this machine has to it without the device.
     var ownRoutes: [IPAddress: Int] = [:]
     var interfaceNames: [UInt32: String] = [:]
     var priorities = RulePriorities()
 
+    /// Where proxies such as sing-box and Clash take their fake IPs from by default.
+    private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
     /// The prefix of the device's unique local address, chosen at random (RFC 4193).
     private static let uniqueLocalPrefix: [UInt8] = [0xFD, 0x6B, 0x3E, 0x91, 0xC4, 0x27, 0, 0, 0, 0, 0, 0]
 
     package init(_ assignment: NodeAssignment, side: Side, intercept: InterceptSettings, host: HostNetworks) {
-        (self.assignment, self.side, self.intercept, self.host) = (assignment, side, intercept, host)
+        var routed: NodeAssignment = assignment
+        if case .worker(_, let links) = side, !assignment.usedRanges.isEmpty,
+            links.contains(where: { link in Self.fakeIPs.contains(link) || assignment.ranges.contains { $0.contains(link) } })
+        {
+            // The proxy answers every name with such an address, so all of node_cidr would take half of the internet away.
+            routed.ranges = assignment.usedRanges
+        }
+        (self.assignment, self.side, self.intercept, self.host) = (routed, side, intercept, host)
+        self.wholeRanges = assignment.ranges
     }
 
-    /// A Node beside the controllers. Its device has no address, and leads only to the workers.
+    /// A Node beside the controllers. Its device leads only to the workers.
     var isOrdinaryNode: Bool { self.side != .server && self.assignment.isHost }
     /// Whether it reaches the hosts through the device.
     var isRemote: Bool { self.side != .server && !self.assignment.isHost }
@@ -49,6 +65,12 @@ package struct NodePlan: Sendable {
         host.ranges.filter(range.overlaps).min { $0.length < $1.length }.map {
             "\(range) overlaps this machine's network \($0); choose another node_cidr"
         }
+    }
+
+    /// Flannel and Calico look for the interface that has the InternalIP, and must go on finding an ordinary Node's own. Cilium
+    /// instead ignores a device without an address, and would neither masquerade on it nor serve NodePorts.
+    var deviceAddress: IPAddress? {
+        self.isOrdinaryNode && !self.interfaceNames.values.contains("cilium_host") ? nil : self.assignment.address
     }
 
     /// In a dual-stack cluster, flanneld exits unless its interface has an IPv6 address. No packet is carried for it.

@@ -10,6 +10,9 @@ struct NodeRules {
     /// The filter counts these by port.
     static let refusedTransports: [Statement.Transport] = [.tcp, .udp]
 
+    /// Of Docker, Podman, libvirt, LXD and Incus.
+    private static let containerBridges: [String] = ["docker*", "br-*", "podman*", "cni-podman*", "virbr*", "lxdbr*", "incusbr*"]
+
     static func refusedPorts(_ transport: Statement.Transport) -> Ruleset.NamedSet {
         .init(countingPorts: "refused_\(transport)")
     }
@@ -51,7 +54,9 @@ struct NodeRules {
     private mutating func addFilter() {
         // All that a server's device delivers comes from workers.
         var admitted: [Ruleset.Rule] = self.plan.side == .server ? [[.established]] : [[.established], [.source(in: self.hosts)]]
-        admitted += AdmittedTraffic.usual + AdmittedTraffic.matches(self.plan.allowedPorts)
+        let ports: [Ruleset.Rule] = AdmittedTraffic.usual + AdmittedTraffic.matches(self.plan.allowedPorts)
+        admitted += ports
+        if self.plan.assignment.opensPodPorts { admitted += ports.compactMap(Self.beforeDNAT) }
         admitted.append([.untracked, .transport(.tcp), .tcpAcknowledgement])
         var rules: [Ruleset.Rule] = admitted.map { $0 + [.accept] }
         // A reset would end a connection of which conntrack has only misjudged one segment.
@@ -63,9 +68,32 @@ struct NodeRules {
             rules.append([.transport(transport), .reject(transport)])
         }
         self.add(.init("from_workers", rules + [[.drop]]))
+        guard !self.plan.assignment.opensPodPorts else { return self.addPodPorts() }
         // After conntrack, and before DNAT changes the port.
         self.add(
             .init("prerouting", .filter, .prerouting, priority: -150, [[.inputInterface(self.device), .goto("from_workers")]]))
+    }
+
+    /// The filter runs after DNAT, because only then is it known whether a port leads to a pod.
+    private mutating func addPodPorts() {
+        let filter = Statement.goto("from_workers")
+        let listening: [Ruleset.Rule] = self.plan.podPorts.map {
+            [.transport($0.transport), .destinationPort($0.number...$0.number), .accept]
+        }
+        self.add(.init("to_machine", listening + [[filter]]))
+        self.add(.init("input", .filter, .input, priority: -10, [[.inputInterface(self.device), .goto("to_machine")]]))
+        // Servers deliver only packets for Nodes, so another destination comes from DNAT, by netfilter or by a CNI's eBPF. That
+        // is a hostPort or a Service, unless it is the machine's own port forwarding.
+        let own: [String] = self.plan.uplinks.compactMap { self.plan.interfaceNames[$0] } + Self.containerBridges
+        let others: [Statement] = [.destination(in: self.hosts), .destination(in: self.nodes)] + own.map { .outputInterface($0) }
+        self.add(.init("through_machine", others.map { [$0, filter] }))
+        self.add(.init("to_pods", .filter, .forward, priority: -10, [[.inputInterface(self.device), .goto("through_machine")]]))
+    }
+
+    /// Nil if the rule matches no port.
+    private static func beforeDNAT(_ rule: Ruleset.Rule) -> Ruleset.Rule? {
+        guard case .destinationPort(let ports)? = rule.last else { return nil }
+        return [Statement.destinationNAT] + Array(rule.dropLast(1)) + [Statement.originalDestinationPort(ports)]
     }
 
     /// After kube-proxy and the CNI. No other source would get a reply.

@@ -117,7 +117,10 @@ struct SettingsCommands: AsyncParsableCommand {
 extension SettingsDocument {
     /// With what `gotunnelctl init` has chosen, so that the text gives the same settings in any cluster.
     fileprivate var inEffect: SettingsDocument {
-        guard directLinksByDefault == true else { return self }
-        return SettingsDocument(revision: revision, text: SettingsEdit.showingDirectLinks(in: text.isEmpty ? Self.example : text))
+        let chosen: [InitDefault] =
+            (directLinksByDefault == true ? [.directLinks] : []) + (podPortsByDefault == true ? [.podPorts] : [])
+        guard !chosen.isEmpty else { return self }
+        return SettingsDocument(
+            revision: revision, text: chosen.reduce(text.isEmpty ? Self.example : text) { SettingsEdit.showing($1, in: $0) })
     }
 }

@@ -19,19 +19,29 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let podRanges: [Range]
         /// Whether the pods have IPv6 addresses too.
         package let isDualStack: Bool
+        /// `pod_ports` of the cluster settings. This and the rest are new in version 0.5.0.
+        package let opensPodPorts: Bool
+        /// Where the host-network pods of the server's machine listen.
+        package let podPorts: [ClosedRange<UInt16>]
+        /// The part of the ranges that has workers.
+        package let usedRanges: [Range]
 
         private static let portLimit: Int = 256
         private static let podRangeLimit: Int = 16
+        private static let usedRangeLimit: Int = 64
 
         package init(
             clusterPorts: [ClosedRange<UInt16>] = [], ownPorts: [ClosedRange<UInt16>] = [], podRanges: [Range] = [],
-            isDualStack: Bool = false
+            isDualStack: Bool = false, opensPodPorts: Bool = false, podPorts: [ClosedRange<UInt16>] = [], usedRanges: [Range] = []
         ) {
             self.clusterPorts = Array(clusterPorts.prefix(Self.portLimit))
             // The server's own filter still decides, so too wide a list is safe.
             self.ownPorts = ownPorts.count <= Self.portLimit ? ownPorts : [1...65_535]
             self.podRanges = Array(podRanges.prefix(Self.podRangeLimit))
-            self.isDualStack = isDualStack
+            (self.isDualStack, self.opensPodPorts) = (isDualStack, opensPodPorts)
+            self.podPorts = Array(podPorts.prefix(Self.portLimit))
+            // Without any, a client routes the whole ranges.
+            self.usedRanges = usedRanges.count <= Self.usedRangeLimit ? usedRanges : []
         }
     }
 
@@ -76,7 +86,11 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         buffer.writePorts(details.clusterPorts)
         buffer.writePorts(details.ownPorts)
         buffer.writeRanges(details.podRanges)
-        buffer.writeInteger(UInt8(details.isDualStack ? 1 : 0))
+        let hasLists: Bool = !details.podPorts.isEmpty || !details.usedRanges.isEmpty
+        buffer.writeInteger(UInt8(details.isDualStack ? 1 : 0) | UInt8(details.opensPodPorts ? 2 : 0) | UInt8(hasLists ? 4 : 0))
+        guard hasLists else { return }
+        buffer.writePorts(details.podPorts)
+        buffer.writeRanges(details.usedRanges)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -93,9 +107,12 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             address: address == 0 ? nil : address, problem: problem, isComplete: flags & 1 != 0, ranges: ranges, hosts: lists[0],
             own: lists[1])
         guard flags & 2 != 0 else { return }
+        let (clusterPorts, ownPorts, podRanges) = (try buffer.readPorts(), try buffer.readPorts(), try buffer.readRanges())
+        let bits: UInt8 = try buffer.readWire(UInt8.self, "cluster flags")
         self.details = Details(
-            clusterPorts: try buffer.readPorts(), ownPorts: try buffer.readPorts(), podRanges: try buffer.readRanges(),
-            isDualStack: try buffer.readWire(UInt8.self, "cluster flags") & 1 != 0)
+            clusterPorts: clusterPorts, ownPorts: ownPorts, podRanges: podRanges, isDualStack: bits & 1 != 0,
+            opensPodPorts: bits & 2 != 0, podPorts: bits & 4 != 0 ? try buffer.readPorts() : [],
+            usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [])
     }
 }
 

@@ -46,6 +46,7 @@ extension SharedSettings {
             }
             self.nodePorts = ports
             self.directLinks = kubernetes.value("direct_links", .boolean)
+            self.podPorts = kubernetes.value("pod_ports", .boolean)
             kubernetes.finish()
         }
         section.finish()

@@ -13,6 +13,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var nodePorts: [PortRange]?
     /// `kubernetes.direct_links`.
     package var directLinks: Bool?
+    /// `kubernetes.pod_ports`, which versions before 0.5.0 reject.
+    package var podPorts: Bool?
 
     package init() {}
 

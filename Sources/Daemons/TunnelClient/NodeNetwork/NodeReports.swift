@@ -26,6 +26,12 @@ enum NodeReports {
             ($0.first, $0.last) < ($1.first, $1.last)
         }
         assignment.hostPorts = Self.ports(of: hosts, agreeing)
+        assignment.opensPodPorts = details.contains(where: \.opensPodPorts)
+        let used: [CIDR] = Self.ranges(details.flatMap(\.usedRanges)).filter { part in
+            assignment.ranges.contains { $0.contains(part) }
+        }
+        // One server may know of more workers than another.
+        assignment.usedRanges = used.filter { part in !used.contains { $0 != part && $0.contains(part) } }
         assignment.podRanges = Self.ranges(details.flatMap(\.podRanges))
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         assignment.isDualStack = details.contains(where: \.isDualStack) || !knowsPods && current?.isDualStack == true
@@ -51,7 +57,8 @@ enum NodeReports {
         let forwarded = Set(infos.flatMap(ports))
         var result = Dictionary(uniqueKeysWithValues: hosts.map { ($0, forwarded) })
         for info in infos {
-            for address in info.own { result[IPAddress(ipv4: address)] = Set(ports(of: info)) }
+            let own = Set(ports(of: info) + (info.details?.podPorts ?? []).map { PortRange($0) })
+            for address in info.own { result[IPAddress(ipv4: address)] = own }
         }
         return result.filter { !$0.value.isEmpty }
     }

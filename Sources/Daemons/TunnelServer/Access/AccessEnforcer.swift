@@ -91,7 +91,9 @@ final class AccessEnforcer: Sendable {
     private func recordsChanged(_ changes: RecordChanges) {
         var records = self.access.enrolment.records
         let hasNewSettings = changes[StoredSettings.headKey].map { $0 != records[StoredSettings.headKey] } ?? false
-        let hadDirectLinks: Bool = records.hasDirectLinksByDefault
+        let hasNewDefault: Bool = InitDefault.allCases.map(\.recordKey).contains { key in
+            changes[key].map { $0 != records[key] } ?? false
+        }
         records.apply(changes)
         // Before the workers' keys, which a new server gets in the same update.
         if hasNewSettings {
@@ -101,10 +103,10 @@ final class AccessEnforcer: Sendable {
         }
         self.access.enrolment.replace(with: records)
         let workers = changes.keys.compactMap(RecordKind.worker.name)
-        if hasNewSettings || !workers.isEmpty || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
+        let concernsAll: Bool = hasNewSettings || hasNewDefault
+        if concernsAll || !workers.isEmpty || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
             self.access.routing.nodes?.changes.continuation.yield()
         }
-        let concernsAll: Bool = hasNewSettings || records.hasDirectLinksByDefault != hadDirectLinks
         if concernsAll || !workers.isEmpty { self.review(concernsAll ? nil : workers) }
     }
 

@@ -2,6 +2,7 @@ import AdminModel
 import ClusterAPI
 import ClusterRecords
 import Daemon
+import Identity
 import Logging
 import Settings
 
@@ -20,7 +21,8 @@ struct SettingsAdmin: AdminClusterSettings {
         let records = self.store.records
         var document = SettingsDocument(
             revision: StoredSettings.revision(in: records), text: StoredSettings(in: records)?.text ?? "")
-        document.directLinksByDefault = records.hasDirectLinksByDefault ? true : nil
+        document.directLinksByDefault = records.isOn(byDefault: .directLinks) ? true : nil
+        document.podPortsByDefault = records.isOn(byDefault: .podPorts) ? true : nil
         return document
     }
 
@@ -47,6 +49,9 @@ struct SettingsAdmin: AdminClusterSettings {
         // It would admit no clients under settings that it cannot read.
         if settings.nodePorts != nil, let old = self.directory.server(before: .v040) {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
+        }
+        if settings.podPorts != nil, let old = self.directory.server(before: .v050) {
+            throw AdminError(409, "\(old) runs a version before 0.5.0, which cannot read the key pod_ports: upgrade it first")
         }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import ClusterRecords
+import Identity
 import Support
 import TunnelTransport
 import TunnelWire
@@ -29,7 +30,9 @@ final class SessionPaths {
         self.nodes = nodes
     }
 
-    private var isEnabled: Bool { self.access.rules.current.directLinks ?? self.access.enrolment.records.hasDirectLinksByDefault }
+    private var isEnabled: Bool {
+        self.access.rules.current.directLinks ?? self.access.enrolment.records.isOn(byDefault: .directLinks)
+    }
 
     /// For the registry.
     /// - Parameter source: the address of the client's link.

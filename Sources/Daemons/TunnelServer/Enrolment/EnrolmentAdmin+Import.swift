@@ -1,5 +1,6 @@
 import AdminModel
 import ClusterRecords
+import Identity
 import Support
 
 /// `enrolment export` and `enrolment import`.
@@ -17,6 +18,9 @@ extension EnrolmentAdmin {
         var messages: [String] = try await self.restore(
             settings: backup.settings, of: Set(all.map(\.name)).subtracting(contested))
         messages += try await self.restoreDirectLinks(backup)
+        if backup.podPortsByDefault == true, !self.shared.enrolment.records.isOn(byDefault: .podPorts) {
+            try await self.service.writer.administer { $0.turnOn(byDefault: .podPorts) }
+        }
         var results: [ImportedWorker.Result] = contested.map {
             ($0, .skipped("a client with a shared token has the name"), false)
         }
@@ -73,8 +77,8 @@ extension EnrolmentAdmin {
     }
 
     private func restoreDirectLinks(_ backup: EnrolmentBackup) async throws -> [String] {
-        guard !self.shared.enrolment.records.hasDirectLinksByDefault else { return [] }
-        if backup.directLinksByDefault == true { try await self.service.writer.administer { $0.enableDirectLinksByDefault() } }
+        guard !self.shared.enrolment.records.isOn(byDefault: .directLinks) else { return [] }
+        if backup.directLinksByDefault == true { try await self.service.writer.administer { $0.turnOn(byDefault: .directLinks) } }
         guard backup.directLinksByDefault == nil, backup.addresses != nil, self.shared.rules.current.directLinks == nil else {
             return []
         }

@@ -40,7 +40,8 @@ extension EnrolmentBackup {
             addresses[name] = "\(record.address)"
         }
         self.addresses = addresses.isEmpty ? nil : addresses
-        self.directLinksByDefault = records.hasDirectLinksByDefault
+        self.directLinksByDefault = records.isOn(byDefault: .directLinks)
+        self.podPortsByDefault = records.isOn(byDefault: .podPorts)
     }
 
     /// Sorted by name. Throws if any entry is invalid.

@@ -41,9 +41,21 @@ struct NodeTable: Sendable {
         var ownAddresses: Set<IPAddress> = []
         var clusterPorts: [PortRange] = []
         var ownPorts: [PortRange] = []
+        var opensPodPorts: Bool = false
+        /// Where this machine's host-network pods listen.
+        var podPorts: [Int] = []
         var clusterCIDRs: [CIDR] = []
         /// For the Nodes that `nodes` leaves out.
         var isDualStack: Bool = false
+
+        /// The start of the range, up to its highest worker. It begins as a /24 and doubles, so workers seldom have to be told.
+        var usedRange: CIDR {
+            var used = CIDR(around: self.range.network, length: max(self.range.length, 24))
+            for case (.worker, let record) in self.addresses where self.range.contains(record.address) {
+                while !used.contains(record.address) { used = CIDR(around: used.network, length: used.length - 1) }
+            }
+            return used
+        }
 
         /// Whether the Node is reached without a client.
         func isHost(_ node: Node) -> Bool {
@@ -75,7 +87,8 @@ struct NodeTable: Sendable {
         let hosts = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
         self.info = NodeNetworkInfo(
             isComplete: input.nodes != nil, ranges: Self.onWire(ranges),
-            hosts: hosts, own: hosts.filter { self.owners[$0] == .own }, details: Self.details(input))
+            hosts: hosts, own: hosts.filter { self.owners[$0] == .own },
+            details: Self.details(input, strays: ranges.filter { $0 != input.range }))
         self.assignment = input.addresses[.server(input.name)].map {
             NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(IPAddress.init(ipv4:)))
         }
@@ -84,6 +97,7 @@ struct NodeTable: Sendable {
             $0 != input.internalIP && input.apiservers.contains($0)
         }
         self.assignment?.clusterPorts = input.clusterPorts
+        self.assignment?.opensPodPorts = input.opensPodPorts
         // In a ring, so that a packet finds the server that is left if two are down.
         let peers = input.peers.sorted { ($0.key < input.name ? 1 : 0, $0.key) < ($1.key < input.name ? 1 : 0, $1.key) }
         self.assignment?.fallbacks = peers.compactMap(\.value)
@@ -102,14 +116,17 @@ struct NodeTable: Sendable {
         ranges.compactMap { range in range.network.ipv4.map { .init(network: $0, length: UInt8(range.length)) } }
     }
 
-    private static func details(_ input: Input) -> NodeNetworkInfo.Details {
+    /// - Parameter strays: the addresses from an earlier `node_cidr`.
+    private static func details(_ input: Input, strays: [CIDR]) -> NodeNetworkInfo.Details {
         let nodes = input.nodes ?? []
         // Not the workers' podCIDRs, or every worker would be told of every join.
         let known: [CIDR] = nodes.filter(\.isControlPlane).sorted { $0.name < $1.name }.flatMap(\.podCIDRs)
         return .init(
             clusterPorts: input.clusterPorts.map(\.numbers), ownPorts: input.ownPorts.map(\.numbers),
             podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
-            isDualStack: input.isDualStack || nodes.contains { $0.podCIDRs.contains(where: \.network.isIPv6) })
+            isDualStack: input.isDualStack || nodes.contains { $0.podCIDRs.contains(where: \.network.isIPv6) },
+            opensPodPorts: input.opensPodPorts, podPorts: input.podPorts.map { UInt16($0)...UInt16($0) },
+            usedRanges: Self.onWire([input.usedRange] + strays))
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of untunnelled Nodes count, and only outside the range.

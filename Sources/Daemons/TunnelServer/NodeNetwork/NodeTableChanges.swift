@@ -15,6 +15,8 @@ struct NodeTableChanges {
     private var ordinary: [String: IPAddress] = [:]
     /// The last input, without what grows with the number of workers.
     private var basis: NodeTable.Input?
+    /// That of the last table.
+    private var usedRange: CIDR?
 
     /// - Parameter input: its addresses are taken from `records`.
     mutating func next(_ input: NodeTable.Input, _ records: Records) -> Change {
@@ -25,7 +27,7 @@ struct NodeTableChanges {
             let new = NodeAddressRecord(value)
             let old: NodeAddressRecord? = exchange(&self.addresses[holder], with: new)
             if case .worker(let name) = holder, self.ordinary[name] == nil,
-                [old, new].compactMap({ $0?.address }).allSatisfy(input.range.contains)
+                [old, new].compactMap({ $0?.address }).allSatisfy({ self.usedRange?.contains($0) == true })
             {
                 workers.updateValue(new?.released == nil ? new?.address.ipv4 : nil, forKey: name)
             } else {
@@ -40,6 +42,8 @@ struct NodeTableChanges {
         basis.tunnelled = []
         basis.nodes = full.nodes?.filter(full.isHost).sorted { $0.name < $1.name }
         basis.isDualStack = full.nodes?.contains { $0.podCIDRs.contains(where: \.network.isIPv6) } == true
-        return exchange(&self.basis, with: basis) == basis ? .workers(workers) : .table(NodeTable(full))
+        guard exchange(&self.basis, with: basis) != basis else { return .workers(workers) }
+        self.usedRange = full.usedRange
+        return .table(NodeTable(full))
     }
 }

@@ -2,6 +2,7 @@ import Addresses
 import AdminModel
 import ClusterRecords
 import Daemon
+import Glibc
 import Identity
 import Kubernetes
 import Logging
@@ -113,11 +114,12 @@ struct ServerNodeNetwork: Sendable {
     }
 
     /// Returns false if it has to be repeated.
-    private func storeDirectLinksDefault() async -> Bool {
-        let marker = DirectLinksMarker(directory: self.settings.current.stateDirectory)
-        guard marker.exists else { return true }
-        guard (try? await self.writer.commit { $0.enableDirectLinksByDefault() }) != nil else { return false }
-        marker.remove()
+    private func storeDefaults() async -> Bool {
+        let directory: String = self.settings.current.stateDirectory
+        for choice in InitDefault.allCases where choice.isMarked(in: directory) {
+            guard (try? await self.writer.commit { $0.turnOn(byDefault: choice) }) != nil else { return false }
+            unlink(choice.marker(in: directory))
+        }
         return true
     }
 
@@ -138,7 +140,7 @@ struct ServerNodeNetwork: Sendable {
                 return .serverFailed
             }
         }
-        guard await self.storeDirectLinksDefault() else { return .serverFailed }
+        guard await self.storeDefaults() else { return .serverFailed }
         var obstacles: Obstacles = [:]
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
@@ -239,6 +241,8 @@ struct ServerNodeNetwork: Sendable {
         input.internalIP = self.internalIP(among: input, or: earlier?.internalIP)
         input.clusterPorts = self.clusterSettings.current.settings.nodePorts ?? []
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
+        input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? self.store.records.isOn(byDefault: .podPorts)
+        input.podPorts = self.nodeDevice?.podPorts ?? []
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
         return input
     }

@@ -1,3 +1,4 @@
+import Identity
 import Settings
 
 /// What `gotunnelctl service` and `settings show` do to the text of the cluster settings. Other lines and comments stay.
@@ -20,13 +21,13 @@ package enum SettingsEdit {
         return try Self.setting(name, under: "services", to: nil, in: text)
     }
 
-    /// With `direct_links: true`, unless the text has that key. As a comment if its layout allows nothing else.
-    package static func showingDirectLinks(in text: String) -> String {
-        guard let settings = try? SharedSettings(parsing: text, name: "settings"), settings.directLinks == nil else {
-            return text
-        }
-        return (try? Self.setting("direct_links", under: "kubernetes", to: .text("true", quoted: false), in: text))
-            ?? text + "# kubernetes: {direct_links: true}\n"
+    /// With its key set to true, unless the text has that key. As a comment if its layout allows nothing else.
+    package static func showing(_ choice: InitDefault, in text: String) -> String {
+        guard let settings = try? SharedSettings(parsing: text, name: "settings"),
+            (choice == .directLinks ? settings.directLinks : settings.podPorts) == nil
+        else { return text }
+        return (try? Self.setting(choice.key, under: "kubernetes", to: .text("true", quoted: false), in: text))
+            ?? text + "# kubernetes: {\(choice.key): true}\n"
     }
 
     private static func setting(_ name: String, under section: String, to value: ConfigValue?, in text: String) throws -> String {

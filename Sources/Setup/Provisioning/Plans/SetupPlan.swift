@@ -17,7 +17,7 @@ package struct SetupPlan: Sendable {
     /// Nil for a worker that is not dialled.
     private var listen: HostPort?
     private var mayBootstrap = false
-    private var enablesDirectLinks: Bool = false
+    private var setsUpNodeNetwork: Bool = false
     private var proxyPassword: Secret?
     private var websocketCA: String?
     private var etcdFiles: [EtcdProfile.File: String] = [:]
@@ -47,7 +47,7 @@ package struct SetupPlan: Sendable {
         }
         // Only once: a later run must not let a controller that has lost its state bootstrap a second cluster.
         plan.mayBootstrap = existing.record == nil && !existing.hasClusterState && etcd == nil
-        plan.enablesDirectLinks = mode.nodeNetwork != nil && existing.hasNodeNetwork != true
+        plan.setsUpNodeNetwork = mode.nodeNetwork != nil && existing.hasNodeNetwork != true
         return plan
     }
 
@@ -185,7 +185,7 @@ package struct SetupPlan: Sendable {
         let directory: String = existing.stateDirectory
         var files: [(path: String, contents: String)] = []
         if mayBootstrap { files.append(("\(directory)/\(BootstrapPermit.fileName)", BootstrapPermit.contents)) }
-        if enablesDirectLinks { files.append((DirectLinksMarker(directory: directory).path, DirectLinksMarker.contents)) }
+        if setsUpNodeNetwork { files += InitDefault.allCases.map { ($0.marker(in: directory), $0.markerContents) } }
         guard !files.isEmpty else { return [] }
         return [.directory(directory, mode: 0o700)]
             + files.map { .file($0.path, contents: $0.contents, mode: 0o600, ifDifferent: .keep) }

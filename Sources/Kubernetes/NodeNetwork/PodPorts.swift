@@ -1,0 +1,24 @@
+import Addresses
+import Netlink
+
+/// Decides which of a machine's listening ports belong to its host-network pods. Pure.
+enum PodPorts {
+    /// Each costs a rule.
+    static let limit: Int = 128
+    /// etcd, the controller manager and the scheduler, in a cluster that runs them as ordinary pods.
+    private static let controlPlane: Set<Int> = [2_379, 2_380, 2_381, 10_257, 10_259]
+    /// From here on, a UDP socket is a client's, and changes with every DNS query.
+    private static let firstEphemeralPort: Int = 32_768
+
+    /// Sorted.
+    /// - Parameter addresses: those at which workers reach the machine.
+    static func select(from sockets: [BoundSocket], at addresses: Set<IPAddress>, pods: Set<UInt64>) -> [TransportPort] {
+        let reachable: [BoundSocket] = sockets.filter { $0.address.isAny || addresses.contains($0.address) }
+        // Or a pod would open a service of the machine by taking its port for IPv6, or at another address.
+        let closed: Set<Int> = Self.controlPlane.union(reachable.filter { !pods.contains($0.cgroup) }.map(\.port))
+        let open: [TransportPort] = reachable.filter {
+            !closed.contains($0.port) && ($0.transport == .tcp || $0.port < Self.firstEphemeralPort)
+        }.map { TransportPort(transport: $0.transport, number: $0.port) }
+        return Array(Set(open).sorted().prefix(Self.limit))
+    }
+}
