@@ -81,9 +81,25 @@ import Yams
 
     @Test(arguments: [
         ("enable-ipsec", "true", "ESP"), ("enable-wireguard", "true", "[51871]"), ("tunnel-port", "8473", "[8473]"),
+        ("bpf-lb-acceleration", "native", "best-effort"),
     ])
     func ciliumsOptionsGetAWarning(key: String, value: String, words: String) {
         #expect(CNI.cilium(configuration: [key: value]).warnings.first?.contains(words) == true)
+    }
+
+    @Test func ciliumsMTUGetsAWarningUnlessItIsSet() {
+        #expect(CNI.cilium(configuration: [:], uplinkMTU: 9_000).warnings.first?.contains("from 9000 to the 1500") == true)
+        #expect(CNI.cilium(configuration: ["mtu": "1500"], uplinkMTU: 9_000).warnings.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("--run-router=true", "IPIP"), ("--enable-overlay=false", "out of reach"), ("--overlay-encap=fou", "[5555]"),
+    ])
+    func kubeRouterNeedsNoSetting(argument: String, words: String) throws {
+        let cni = CNI.kubeRouter(try self.daemonSet("name: kube-router, args: ['\(argument)']"))
+        #expect(cni.setting == nil)
+        #expect(cni.warnings.count == 1)
+        #expect(cni.warnings.first?.contains(words) == true)
     }
 
     @Test func flannelBehindAScriptIsLeftAlone() throws {

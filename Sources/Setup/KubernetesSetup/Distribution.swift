@@ -13,12 +13,14 @@ enum Distribution: String, CaseIterable {
         self = first
     }
 
-    /// What its agents dial on a controller besides the apiserver: RKE2's supervisor, and k0s's konnectivity server.
+    /// What its agents dial on a controller besides the apiserver: RKE2's supervisor, k0s's konnectivity server, and the
+    /// cluster agent of MicroK8s.
     var controllerPorts: [String] {
         switch self {
         case .rke2: ["9345"]
         case .k0s: ["8132"]
-        case .k3s, .microk8s: []
+        case .microk8s: ["25000"]
+        case .k3s: []
         }
     }
 

@@ -82,7 +82,7 @@ def test_join_names_a_pool_and_a_fake_ip_that_overlap(pair):
     address = pair.join()
     said = pair.w1.attempt("join", "--node-network").stdout
     assert "pool 192.168.0.0/16 overlaps this machine's LAN 192.168.1.0/24" in said
-    assert "198.19.7.7/32: a server's address overlaps node_cidr" in said
+    assert "resolves to 198.19.7.7, as behind a proxy with fake IPs" in said
     pair.w1.stop()
     pair.w1.start()
     wait_for("w1 has linked again", lambda: ask("c1", address, KUBELET_PORT, timeout=1).startswith("w1 "))

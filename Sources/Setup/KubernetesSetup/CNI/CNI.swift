@@ -24,6 +24,7 @@ struct CNI: Equatable {
     static let flannelContainer = "kube-flannel"
     static let calicoContainer = "calico-node"
     static let ciliumContainer = "cilium-agent"
+    static let kubeRouterContainer = "kube-router"
 
     private static let calicoMethod = (name: "IP_AUTODETECTION_METHOD", value: "kubernetes-internal-ip")
     static let alternative = "Switch it to VXLAN, or use --pod-network instead of --node-network."
@@ -87,23 +88,24 @@ struct CNI: Equatable {
             + "other Nodes. To switch, \(remedy)."
     }
 
-    /// - Parameter configuration: the data of the ConfigMap `cilium-config`.
-    static func cilium(configuration: [String: String]) -> CNI {
-        var cni = CNI(name: "Cilium")
-        if configuration["routing-mode"] == "native" || configuration["tunnel"] == "disabled" {
-            // The pod network is no alternative: Cilium's eBPF bypasses its rules.
-            cni.warnings.append(
-                "Cilium's native routing has no overlay, so pods on workers will be out of reach. Set its routingMode to tunnel.")
+    /// It sends from each Node's InternalIP, and so needs no setting.
+    static func kubeRouter(_ daemonSet: Workload) -> CNI {
+        let container = daemonSet.container(Self.kubeRouterContainer)
+        let words: [String] = (container?.command ?? []) + (container?.args ?? [])
+        func option(_ name: String) -> String? {
+            words.last { $0.hasPrefix("--\(name)=") }.map { String($0.dropFirst(name.count + 3)) }
         }
-        if configuration["enable-ipsec"] == "true" {
+        // Without its router, it only enforces NetworkPolicy or serves Services beside another CNI.
+        guard option("run-router") != "false" else { return .unknown }
+        var cni = CNI(name: "kube-router")
+        if option("enable-overlay") == "false" {
             cni.warnings.append(
-                "Cilium's IPsec sends ESP, which the node network does not admit, so pods on workers will be out of reach. "
-                    + "Switch it off, or to WireGuard. The tunnel encrypts what workers send.")
-        }
-        if configuration["enable-wireguard"] == "true" { cni.warnings.append(Self.needs(port: 51_871, "Cilium's WireGuard")) }
-        if let port = configuration["tunnel-port"].flatMap({ Int($0) }) { cni.check(overlayPort: port) }
-        if configuration["ipam"] ?? "cluster-pool" == "cluster-pool" {
-            cni.pools = configuration["cluster-pool-ipv4-cidr"]?.split(separator: " ").compactMap { CIDR(String($0)) } ?? []
+                "kube-router has no overlay, so pods on workers will be out of reach. Remove --enable-overlay=false, or use "
+                    + "--pod-network instead of --node-network.")
+        } else if option("overlay-encap") == "fou" {
+            cni.check(overlayPort: option("overlay-encap-port").flatMap { Int($0) } ?? 5_555)
+        } else {
+            cni.warnings.append(Self.slowIPIP("kube-router", remedy: "choose another CNI, such as k0s's provider calico"))
         }
         return cni
     }
@@ -123,8 +125,9 @@ struct CNI: Equatable {
     static let unknown = CNI(
         name: "unknown",
         warnings: [
-            "The CNI is not flannel, Calico or Cilium. Pods on workers are reached only if it has an overlay, such as VXLAN, "
-                + "that sends from each Node's InternalIP. If it has none, use --pod-network instead of --node-network."
+            "The CNI is not flannel, Calico, Cilium or kube-router. Pods on workers are reached only if it has an overlay, such "
+                + "as VXLAN, that sends from each Node's InternalIP. If it has none, use --pod-network instead of "
+                + "--node-network."
         ])
 
     static let missing = CNI(

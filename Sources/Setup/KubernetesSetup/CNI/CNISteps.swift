@@ -72,8 +72,11 @@ struct CNISteps: Sendable {
             return (.calico(calico, installation: installation, pools: pools?.items ?? []), calico)
         }
         if let cilium = find(CNI.ciliumContainer) {
-            return (.cilium(configuration: try await self.configMap("cilium-config", of: cilium)), nil)
+            let configuration: [String: String] = try await self.configMap("cilium-config", of: cilium)
+            let uplink: Interface? = HostNetworks.defaultInterface.flatMap { try? Interface.named($0) }
+            return (.cilium(configuration: configuration, uplinkMTU: uplink?.mtu ?? CNI.deviceMTU), nil)
         }
+        if let cni = find(CNI.kubeRouterContainer).map(CNI.kubeRouter), cni != .unknown { return (cni, nil) }
         let nodes = try await self.kubectl.controlPlaneNodes()
         if let backend = nodes.lazy.compactMap({ $0.metadata.annotations?["flannel.alpha.coreos.com/backend-type"] }).first {
             return (.flannel(backend: backend), nil)

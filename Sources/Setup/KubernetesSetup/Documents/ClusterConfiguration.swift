@@ -10,18 +10,18 @@ struct ClusterConfiguration: ApiserverDocument {
     static let title = "the ConfigMap kube-system/kubeadm-config"
 
     private var document: YAMLDocument
-    /// In v1beta3 `extraArgs` is a mapping; in v1beta4 it is a list of names and values.
+    /// In v1beta3 `extraArgs` is a mapping; from v1beta4 on it is a list of names and values.
     private let hasArgumentList: Bool
 
     init(_ text: String) throws(SetupError) {
         self.document = YAMLDocument(text: text)
         switch self.document.root["apiVersion"]?.string {
         case "kubeadm.k8s.io/v1beta3": self.hasArgumentList = false
-        case "kubeadm.k8s.io/v1beta4": self.hasArgumentList = true
+        case "kubeadm.k8s.io/v1beta4", "kubeadm.k8s.io/v1": self.hasArgumentList = true
         default:
             throw SetupError(
                 .configuration,
-                "\(Self.title) has no ClusterConfiguration of version v1beta3 or v1beta4; "
+                "\(Self.title) has no ClusterConfiguration of version v1beta3, v1beta4 or v1; "
                     + "see \"Without kubeadm\" in docs/egress-selector.md")
         }
     }
