@@ -57,9 +57,11 @@ import Testing
         #expect(with("flannel.1", from: "203.0.113.11", on: .server, internalIP: "10.0.0.11").blames(.nodes, .fault, "10.0.0.11"))
     }
 
-    @Test func oneAnswerShowsThatPacketsGetThrough() {
-        let silent = TLSOutcome.unreachable("timed out")
-        #expect(self.findings(.client) { $0.hosts = ["a": silent, "b": .connected(names: [])] }.problems.isEmpty)
-        #expect(self.findings(.client) { $0.hosts = ["a": silent] }.blames(.nodes, .warning, "a: timed out"))
+    @Test func aSilentNodeIsNamedUnlessNoneAnswers() {
+        func with(tried: Int) -> [Finding] {
+            self.findings(.client) { ($0.silentHosts, $0.triedHosts) = (["a": "timed out"], tried) }
+        }
+        #expect(with(tried: 2).blames(.nodes, .warning, "--node-ip a"))
+        #expect(with(tried: 1).blames(.nodes, .warning, "no controller's kubelet answers through gotunnel0 (a: timed out)"))
     }
 }

@@ -22,8 +22,10 @@ struct NodeExamination: Sendable {
         var findings: [Finding] = []
         var nodes: [NodeHealth] = []
         if self.needs.nodeNetwork != nil {
-            let facts = await NodeNetworkProbe(daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout)
-                .facts()
+            let facts = await NodeNetworkProbe(
+                daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout, scope: self.scope
+            )
+            .facts()
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role)
             if let cluster, facts.routes.contains(where: { $0.via == "local" }) {
                 nodes = await NodeHealthProbe(cluster: cluster, routes: facts.routes, scope: self.scope, timeout: self.timeout)
@@ -31,7 +33,7 @@ struct NodeExamination: Sendable {
                 findings += NodeHealthDiagnosis.rows(nodes, total: cluster.nodes.count)
             }
         }
-        if self.scope.isComplete, nodes.isEmpty {
+        if self.scope.isComplete, nodes.isEmpty, self.daemon.role == .server || self.needs.nodeNetwork == nil {
             findings.append(
                 Finding(.nodes, .skipped, "--nodes needs a controller whose node network is up, and that lists Nodes"))
         }

@@ -8,7 +8,7 @@ enum NodeNetworkDiagnosis {
 
     static func findings(_ facts: NodeNetworkFacts, role: Role) -> [Finding] {
         guard let address = facts.routes.first(where: { $0.via == "local" }).flatMap({ IPAddress($0.destination) }) else {
-            return [Self.outage(facts)]
+            return [Self.outage(facts)] + Self.routers(facts)
         }
         if let row = facts.routes.first(where: { $0.via == "tunnel" && $0.state == .offline }) {
             return [Finding(.nodes, .fault, about: Self.device, "\(row.destination): \(row.reason ?? "offline")")]
@@ -17,7 +17,7 @@ enum NodeNetworkDiagnosis {
         let workers = facts.routes.count { $0.via?.hasPrefix("client ") == true && $0.state == .ok }
         let summary = "has the address \(address)" + (role == .server ? ", and reaches \(counted(workers, "worker"))" : "")
         return [Finding(.nodes, .ok, about: Self.device, summary)] + rows + Self.path(facts) + Self.kubelet(facts, address)
-            + Self.overlays(facts, role, address)
+            + Self.overlays(facts, role, address) + Self.routers(facts)
     }
 
     private static func outage(_ facts: NodeNetworkFacts) -> Finding {
@@ -40,18 +40,31 @@ enum NodeNetworkDiagnosis {
         return Finding(.nodes, .fault, about: "\(worker)", reason, remedy: "run gotunnelctl join --node-network on \(worker)")
     }
 
-    /// One answer shows that packets get through. Silence may also be a stopped kubelet.
     private static func path(_ facts: NodeNetworkFacts) -> [Finding] {
-        let hosts = facts.hosts.sorted { $0.key < $1.key }
-        let failures = hosts.compactMap { host, outcome in
-            if case .unreachable(let reason) = outcome { "\(host): \(reason)" } else { nil }
+        let silent: [(key: String, value: String)] = facts.silentHosts.sorted { $0.key < $1.key }
+        if let first = silent.first, silent.count == facts.triedHosts {
+            return [
+                Finding(
+                    .nodes, .warning, "no controller's kubelet answers through \(Self.device) (\(first.key): \(first.value))",
+                    remedy: "run gotunnelctl doctor on a controller, and check both firewalls")
+            ]
         }
-        guard let failure = failures.first, failures.count == hosts.count else { return [] }
-        return [
+        return silent.map { host, reason in
             Finding(
-                .nodes, .warning, "no controller's kubelet answers through \(Self.device) (\(failure))",
-                remedy: "run gotunnelctl doctor on a controller, and check both firewalls")
-        ]
+                .nodes, .warning, about: "Node \(host)", "does not answer through \(Self.device): \(reason)",
+                remedy:
+                    "check that it is on. If it is no controller, it needs gotunnelctl invite NAME --node-ip \(host), or a route; "
+                    + "see \"Ordinary Nodes\" in docs/node-network.md")
+        }.limited()
+    }
+
+    private static func routers(_ facts: NodeNetworkFacts) -> [Finding] {
+        facts.hiddenRouters.map {
+            Finding(
+                .nodes, .fault, about: "router \($0.address)",
+                "the route \($0.route) on \($0.interface) hides it, and the rest of the LAN in that range",
+                remedy: "if that is the CNI's, give the CNI a pool that does not overlap the LAN, or renumber the LAN")
+        }
     }
 
     private static func kubelet(_ facts: NodeNetworkFacts, _ address: IPAddress) -> [Finding] {

@@ -15,6 +15,17 @@ struct NodeNetworkFacts: Sendable {
     var overlays: [String: IPAddress] = [:]
     /// A worker's kubelet, if it is a process of its own.
     var kubelet: RunningKubelet?
-    /// On a worker: by address, a handshake through the device with some of the untunnelled Nodes' kubelets.
-    var hosts: [String: TLSOutcome] = [:]
+    /// On a worker: by address, why an untunnelled Node does not answer through the device.
+    var silentHosts: [String: String] = [:]
+    /// How many were tried.
+    var triedHosts: Int = 0
+    /// The routers to which the kernel does not send by their own interface.
+    var hiddenRouters: [HiddenRouter] = []
+}
+
+struct HiddenRouter: Sendable {
+    var address: IPAddress
+    /// The route that it takes instead.
+    var route: CIDR
+    var interface: String
 }

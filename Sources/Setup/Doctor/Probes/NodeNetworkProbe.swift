@@ -13,8 +13,7 @@ struct NodeNetworkProbe {
     var daemon: DaemonFacts
     var stateDirectory: String
     var timeout: Duration
-
-    private static let hostLimit = 3
+    var scope: NodeScope
 
     func facts() async -> NodeNetworkFacts {
         var facts = NodeNetworkFacts(hasTUN: access(TUN.path, F_OK) == 0)
@@ -30,15 +29,46 @@ struct NodeNetworkProbe {
             facts.absence = "\(error)"
         }
         for interface in (try? Interface.all()) ?? [] { facts.overlays[interface.name] = interface.vxlanSource }
+        facts.hiddenRouters = (try? Self.hiddenRouters()) ?? []
         guard self.daemon.role == .client else {
             facts.internalIP = NodeAssignmentFile(directory: self.stateDirectory).load()?.internalIP
             return facts
         }
         facts.kubelet = RunningKubelet.find()
-        let probe = TLSProbe(timeout: self.timeout)
-        let targets = facts.routes.filter { $0.via == "tunnel" && $0.state == .ok }
-            .compactMap { HostPort("\($0.destination):\(Node.defaultKubeletPort)") }.prefix(Self.hostLimit)
-        facts.hosts = Dictionary(await Array(targets).concurrentMap { ("\($0)", await probe.handshake(with: $0)) }) { $1 }
+        let hosts: [IPAddress] = facts.routes.filter { $0.via == "tunnel" && $0.state == .ok }.compactMap {
+            IPAddress($0.destination)
+        }
+        let tried = Array(hosts.prefix(self.scope.isComplete ? .max : NodeScope.limit))
+        facts.triedHosts = tried.count
+        for (host, failure) in await tried.concurrentMap(width: 64, { ($0, await self.failure(toReach: $0)) }) {
+            facts.silentHosts["\(host)"] = failure
+        }
         return facts
+    }
+
+    /// Nil if it answers in either way: a firewall may drop one of them.
+    private func failure(toReach host: IPAddress) async -> String? {
+        let probe = PathProbe(timeout: self.timeout)
+        async let echo: NodeHealth.Echo = probe.echo(host)
+        guard let kubelet = HostPort("\(host):\(Node.defaultKubeletPort)"),
+            let failure = await probe.failure(toReach: kubelet, from: nil)
+        else { return nil }
+        switch await echo {
+        case .answered, .onlySmall: return nil
+        case .failed, .untried: return failure
+        }
+    }
+
+    /// A CNI's route to another Node's pods can be more specific than that to the LAN.
+    private static func hiddenRouters() throws -> [HiddenRouter] {
+        let interfaces: [Interface] = try Interface.all()
+        let defaults: [Route] = try Route.all(in: Route.mainTable, .ipv4) { $0.destination.length == 0 && $0.gateways.count == 1 }
+        return try defaults.compactMap { route in
+            guard let found = try Route.lookUp(route.gateways[0], showsEntry: true), found.destination.length > 1,
+                !defaults.contains(where: { $0.interface == found.interface }),
+                let interface = interfaces.first(where: { $0.index == found.interface })
+            else { return nil }
+            return HiddenRouter(address: route.gateways[0], route: found.destination, interface: interface.name)
+        }
     }
 }
