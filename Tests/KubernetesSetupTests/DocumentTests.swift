@@ -96,13 +96,21 @@ import Testing
         #expect(try edited.removingEgress(includingSelector: true, addressTypes: nil).text == text)
     }
 
+    @Test func v1IsEditedLikeV1beta4() throws {
+        func edited(_ version: String) throws -> String {
+            try ClusterConfiguration(Kubeadm.configuration(egress: false).replacing("v1beta4", with: version))
+                .addingEgress(includingSelector: true).text
+        }
+        #expect(try edited("v1") == edited("v1beta4").replacing("v1beta4", with: "v1"))
+    }
+
     @Test func anotherSelectorIsRefused() throws {
         let text = try Kubeadm.configuration(egress: true).replacing("value: \(EgressSelector.path)", with: "value: /own")
         let error = #expect(throws: SetupError.self) { try ClusterConfiguration(text).addingEgress(includingSelector: true) }
         #expect(error?.description.contains("names another egress selector") == true)
     }
 
-    @Test(arguments: ["", "[", "- 1", "apiVersion: kubeadm.k8s.io/v1"])
+    @Test(arguments: ["", "[", "- 1", "apiVersion: kubeadm.k8s.io/v2"])
     func unknownDocumentsAreRefused(text: String) {
         #expect(throws: SetupError.self) { try ClusterConfiguration(text) }
     }

@@ -2,7 +2,7 @@
 
 import pytest
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, run, serve
+from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, has_route, run, serve
 from tunnelkit.topology import lan_of
 
 from support.doctor import doctor
@@ -32,8 +32,9 @@ def test_a_node_reaches_a_pod_through_kube_routers_tunnels(world, priority):
     for number, (name, other) in enumerate([("w1", "w2"), ("w2", "w1")], start=1):
         own, peer = world.node(name), world.node(other)
         world.host(f"pod{number}", f"10.244.{number}.2", name)
-        run(name, f"ip link add tun-peer up type vxlan id 1 dstport 4789 local {own} remote {peer}",
-            "sysctl -w net.ipv4.conf.tun-peer.proxy_arp=1 net.ipv4.neigh.tun-peer.proxy_delay=0 net.ipv4.conf.tun-peer.rp_filter=2",
+        mac = "02:00:00:00:77:0"
+        run(name, f"ip link add tun-peer up address {mac}{number} type vxlan id 1 dstport 4789 local {own} remote {peer}",
+            *(f"ip neighbor add {to} lladdr {mac}{3 - number} dev tun-peer" for to in (peer, f"10.244.{3 - number}.2")),
             f"ip route add 10.244.{3 - number}.0/24 dev tun-peer src {own}", f"ip route add {peer} dev tun-peer table 77",
             f"ip rule add {priority} from 10.244.{number}.0/24 lookup 77")
     wait_for("both daemons have seen the rule", lambda: all("/24 goto" in run(name, "ip rule") for name in ("w1", "w2")))
@@ -77,8 +78,8 @@ def test_behind_fake_ips_the_worker_keeps_the_internet(world):
     world["w1"].stop()
     run("w1", "ip link delete gotunnel0")
     world["w1"].start()
-    wait_for("the device is up", world["w1"].node_address)
-    assert ask("w1", "198.19.77.7", TRANSFER_PORT).startswith("registry ")
+    wait_for("the stored part is routed, without a server", lambda: has_route("w1", "198.19.0.0/24 dev gotunnel0"))
+    wait_for("the rest is not", lambda: ask("w1", "198.19.77.7", TRANSFER_PORT, timeout=1).startswith("registry "))
 
 
 def test_doctor_names_a_hidden_router_and_a_silent_node(world):
