@@ -25,7 +25,7 @@ release_build = scripts/setup build $(cross) $(1) && scripts/build $(cross:%=--%
 # The installed daemons are symbolic links to gotunnelctl.
 packaged := gotunnelctl gotunnel-chaos
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes test-conformance bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,7 +51,7 @@ test:  ## runs the fast tier: one debug build and the suites on it (docs/testing
 	@scripts/test
 
 test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the full lab, test-compat
-	@scripts/setup test packages dashboard image cross guest
+	@scripts/setup test packages dashboard image cross guest conformance
 	@scripts/test all
 
 test-compat:  ## runs this version beside each released one, and upgrades from it under traffic
@@ -65,6 +65,10 @@ test-platforms:  ## runs a tunnel with glibc 2.34, with an emulated arm64 client
 test-kubernetes:  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
 	@$(call release_build,kubernetes)
 	@scripts/test --no-build kubernetes-full
+
+test-conformance:  ## runs Kubernetes' own end-to-end tests with pods on workers, 40 minutes (needs root)
+	@scripts/setup kubernetes conformance
+	@scripts/test conformance
 
 test-systemd:  ## tests services, watchdog and upgrades under a real systemd (needs root)
 	@scripts/setup test

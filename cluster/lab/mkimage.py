@@ -45,20 +45,29 @@ def add(
     archive.addfile(entry, io.BytesIO(data))
 
 
-def make_layer(programs: list[str], trees: list[str], busybox: bool) -> bytes:
-    files = {f"{BIN}/{Path(program).name}": locate(program) for program in programs}  # in the image: on this machine
-    files |= {str(path): str(path) for tree in trees for path in Path(tree).rglob("*") if path.is_file()}
+def pair(text: str) -> list[str]:
+    return text.split("=", 1)
+
+
+def make_layer(options: argparse.Namespace) -> bytes:
+    files = {f"{BIN}/{Path(program).name}": locate(program) for program in options.program}  # in the image: on this machine
+    files |= dict(options.file)
+    files |= {str(path): str(path) for tree in options.tree for path in Path(tree).rglob("*") if path.is_file()}
     files |= {path: path for path in ("/etc/protocols",) if os.path.exists(path)}
     files |= {path: path for path in libraries(list(files.values()))}
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as layer:
-        add(layer, "/tmp", mode=0o1777, kind=tarfile.DIRTYPE)
+        for name in ("/tmp", *options.directory):
+            add(layer, name, mode=0o1777, kind=tarfile.DIRTYPE)
+        for name, target in options.link:
+            add(layer, name, kind=tarfile.SYMTYPE, link=target)
         for name, source in sorted(files.items()):
             add(layer, name, Path(source).read_bytes())
-        if busybox:
+        if options.busybox:
             add(layer, "/bin/busybox", Path(locate("busybox")).read_bytes())
             for applet in set(subprocess.check_output(["busybox", "--list"], text=True).split()) - {"busybox"}:
-                add(layer, f"/bin/{applet}", kind=tarfile.SYMTYPE, link="busybox")
+                if f"/bin/{applet}" not in files:
+                    add(layer, f"/bin/{applet}", kind=tarfile.SYMTYPE, link="busybox")
     return buffer.getvalue()
 
 
@@ -69,14 +78,18 @@ def main() -> None:
     parser.add_argument("--busybox", action="store_true", help="add a static busybox and its applets")
     parser.add_argument("--program", nargs="*", default=[], help=f"go to {BIN}, with their libraries")
     parser.add_argument("--tree", nargs="*", default=[], help="directories that are copied to the same place")
+    parser.add_argument("--file", action="extend", nargs="*", default=[], type=pair, metavar="PATH=SOURCE", help="with its libraries")
+    parser.add_argument("--link", nargs="*", default=[], type=pair, metavar="PATH=TARGET")
+    parser.add_argument("--directory", nargs="*", default=[], help="empty, and writable by all")
+    parser.add_argument("--command", nargs="*", default=[], help="the default arguments")
     parser.add_argument("--entrypoint", nargs=argparse.REMAINDER, default=[])
     options = parser.parse_args()
 
-    layer = make_layer(options.program, options.tree, options.busybox)
+    layer = make_layer(options)
     config = {
         "architecture": ARCHITECTURES[platform.machine()],
         "os": "linux",
-        "config": {"Env": [f"PATH={BIN}:/bin"], "Entrypoint": options.entrypoint},
+        "config": {"Env": [f"PATH={BIN}:/bin"], "Entrypoint": options.entrypoint, "Cmd": options.command},
         "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]},
     }
     manifest = [{"Config": "config.json", "RepoTags": [options.name], "Layers": ["layer.tar"]}]

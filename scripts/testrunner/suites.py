@@ -167,6 +167,7 @@ LONG = [
     Suite("mutants", "the simulator notices injected bugs (builds)", [], 5400, [Job("scripts/mutants")]),
     Suite("chaos-mutants", "the scenarios notice injected bugs", BOTH, 2700, [as_root("scripts/chaos mutants")]),
     Suite("kubernetes-full", "kubeadm clusters in each mode, with faults", RELEASE, 7200, [as_root(system("lab"))]),
+    Suite("conformance", "Kubernetes' own tests, on every kind of path", DEBUG, 7200, [as_root(system("lab --lab conformance"))]),
     Suite("soak", "the node network for an hour, with joins and kills", RELEASE, 4500, [as_root(system("soak"), Load.WAITING)]),
     # The first job builds the releases, as the user.
     Suite("compat", "beside the released versions (builds them)", DEBUG, 7200, [

@@ -4,6 +4,7 @@ import hashlib
 
 from labkit import manual, probes, tunnel
 from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run
+from labkit.overlay import Overlay
 
 from . import node_network, pod_network, without_kubeadm
 from .labs import KUBECONFIG
@@ -18,7 +19,8 @@ def bring_up(lab):
 def _set_up_node_network(lab):
     running = lab.controllers if lab.existing_cluster else lab.controllers[:1]
     apiservers = [manual.apiserver_command_line(host) for host in running]
-    assert not lab.cni.uses_internal_ip(lab.cni.container()), "the CNI has its setting before init has offered it"
+    needs_setting = isinstance(lab.cni, Overlay)
+    assert not (needs_setting and lab.cni.uses_internal_ip(lab.cni.container())), "the CNI has its setting before init has offered it"
     if lab == KUBECONFIG:
         without_kubeadm.set_up()
     else:
@@ -27,7 +29,7 @@ def _set_up_node_network(lab):
         _add_second_worker(lab)
     if lab.all_paths:
         _add_other_kinds()
-    assert lab.cni.uses_internal_ip(lab.cni.container()), "init has not changed the CNI's setting"
+    assert not needs_setting or lab.cni.uses_internal_ip(lab.cni.container()), "init has not changed the CNI's setting"
     assert [manual.apiserver_command_line(host) for host in running] == apiservers, "an apiserver was restarted"
     node_network.prepare(lab)
 

@@ -4,7 +4,9 @@ from enum import IntEnum, auto
 from functools import partial
 
 from labkit.calico import Calico
+from labkit.cilium import Cilium
 from labkit.flannel import Flannel
+from labkit.flanneld import Flanneld
 from labkit.lab import Lab
 
 _node_network = partial(Lab, node_network=True, systemd=True)
@@ -22,8 +24,15 @@ NAME = Lab("name", ("c1", "c2", "c3"), endpoint="k8s-api.internal", proxy_mode="
 PODS = Lab("pods", ("c1", "c2"), pod_network=True)
 WIREGUARD = Lab("wireguard", ("c1",), pod_network=True)
 
-ONLY_ON_REQUEST = (QUICK, WIREGUARD)
-"""These run only if --lab names them: the first repeats tests of the others, and the second is a benchmark."""
+_every_path = partial(_node_network, controllers=("c1", "c2", "c3"), all_paths=True, has_specs=True)
+CONFORMANCE = _every_path("conformance", cni=Flannel())
+FLANNELD = _every_path("flanneld", cni=Flanneld())
+CILIUM = _every_path("cilium", cni=Cilium())
+CILIUM_EBPF = _every_path("cilium-ebpf", cni=Cilium(replaces_kube_proxy=True), proxy_mode="none")
+REAL_CNIS = (FLANNELD, CILIUM, CILIUM_EBPF)
+
+ONLY_ON_REQUEST = (QUICK, WIREGUARD, CONFORMANCE, *REAL_CNIS)
+"""These run only if --lab names them: they repeat tests of the others, are a benchmark, or need more programs."""
 
 
 class Stage(IntEnum):
@@ -33,6 +42,8 @@ class Stage(IntEnum):
     """No connection to a kubelet is cut, or opened without a TLS handshake."""
     READS_KUBELET_LOG = auto()
     DEFAULT = auto()
+    SPECS = auto()
+    """Kubernetes' own tests run. The host-network probe is gone."""
     DISRUPTIVE = auto()
     """Daemons are restarted or reconfigured."""
     NFTABLES = auto()

@@ -10,9 +10,9 @@ from labkit.probes import Probe
 from . import node_network, podnet, workloads
 from .faults import silent_cut
 from .health import read_log
-from .labs import PATHS
+from .labs import PATHS, REAL_CNIS
 
-pytestmark = pytest.mark.labs(PATHS)
+pytestmark = pytest.mark.labs(PATHS, *REAL_CNIS)
 
 
 def test_all_pods_reach_each_other(lab):

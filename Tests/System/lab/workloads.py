@@ -66,6 +66,8 @@ def wait_for_endpoints(node, mode, endpoints):
 
 def wait_for_kube_proxy(lab, mode):
     kubectl("-n", "kube-system", "rollout", "status", "deployment/coredns")
+    if mode == "none":
+        return
     endpoints = [f"{probes.pod_address(Probe(node))}:{PORT}" for node in lab.all_nodes]
     endpoints += [f"{pod['status']['podIP']}:53" for pod in dns_pods()]
     for node in lab.all_nodes:

@@ -19,6 +19,7 @@ SOURCES = Path(__file__).resolve().parents[3]
 KUBELAB = str(SOURCES / "cluster/lab/kubelab")
 DIRECTORY = Path(os.environ.get("KUBELAB_DIR", "/var/tmp/kubelab"))
 CACHE = Path(os.environ.get("KUBELAB_CACHE", "/var/tmp/kubelab-cache"))
+SPECS: Path = CACHE / "specs"
 WORKERS = ("w1", "w2")
 ORDINARY_NODE = "n1"
 EXTRA_WORKERS: tuple[str, ...] = ("w3", "w4")
@@ -171,6 +172,9 @@ def internal_ip(node: dict[str, Any]) -> str:
 class CNI(Protocol):
     """Takes the place of the lab's bridges."""
 
+    def images(self) -> list[Path]:
+        """Before the lab boots. Archives that every Node imports."""
+
     def install(self, node: str) -> None:
         """Before the node runs a kubelet."""
 
@@ -178,7 +182,15 @@ class CNI(Protocol):
         """After `kubeadm init`."""
 
     def reconcile(self) -> None:
-        """Does what the CNI's agents would have done since the last call."""
+        """Does what the CNI's agents would have done since the last call, or waits until the real ones are ready."""
+
+
+def given_programs(variable: str, *names: str) -> Path:
+    """The directory of a real CNI's programs, which the project neither downloads nor builds."""
+    directory = Path(os.environ.get(variable, "")).resolve()
+    missing = [name for name in names if variable not in os.environ or not (directory / name).exists()]
+    expect(not missing, f"set {variable} to a directory with {', '.join(missing)}; see cluster/lab/README.md")
+    return directory
 
 
 @dataclass(frozen=True)
@@ -200,6 +212,8 @@ class Lab:
     all_paths: bool = False
     """Whether n1 has gotunnel, w3 is a neighbour of w1, and w4 is dialled."""
     cni: CNI | None = None
+    has_specs: bool = False
+    """Whether the Nodes have the images of Kubernetes' own tests."""
     after_boot: Callable[[], object] | None = None
     """Changes the hosts before anything is installed, for example their firewall."""
 
@@ -221,6 +235,12 @@ class Lab:
         os.environ["KUBELAB_ORDINARY_NODE"] = "yes" if ORDINARY_NODE in self.all_nodes else ""
         os.environ["KUBELAB_EXTRA_WORKERS"] = "yes" if self.all_paths else ""
         os.environ["KUBELAB_CNI"] = "none" if self.cni else "bridge"
+        images = self.cni.images() if self.cni else []
+        if self.has_specs:
+            check = subprocess.run([SOURCES / "cluster/lab/make-specs", "--check"], capture_output=True, text=True, check=False)
+            expect(check.returncode == 0, check.stderr)
+            images += SPECS.glob("images/*.tar")
+        os.environ["KUBELAB_IMAGES"] = " ".join(map(str, images))
         kubelab("boot", timeout=600).output()
         if self.cni:
             for node in self.all_nodes:

@@ -4,6 +4,7 @@ import ipaddress
 import json
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from .lab import get, host_path, internal_ip, kubectl, manifest, run, shell, wait_for
@@ -44,6 +45,19 @@ def daemon_set(namespace: str, name: str, labels: dict[str, str], container: dic
 
 def config_map(namespace: str, name: str, data: dict[str, str]) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": namespace, "name": name}, "data": data}
+
+
+def service_account(namespace: str, name: str, rules: list[dict[str, list[str]]]) -> list[dict[str, Any]]:
+    """With a ClusterRole of the same name."""
+    group = "rbac.authorization.k8s.io"
+    common: dict[str, Any] = {"apiVersion": f"{group}/v1", "metadata": {"name": name}}
+    subject = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
+    role = {"apiGroup": group, "kind": "ClusterRole", "name": name}
+    return [
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"namespace": namespace, "name": name}},
+        common | {"kind": "ClusterRole", "rules": rules},
+        common | {"kind": "ClusterRoleBinding", "roleRef": role, "subjects": [subject]},
+    ]
 
 
 def field_variable(name: str, path: str) -> dict[str, Any]:
@@ -93,10 +107,14 @@ class Overlay(ABC):
     def program(self, own: Peer, others: list[Peer]) -> None:
         """Everything but the device and the routes through it."""
 
+    def images(self) -> list[Path]:
+        return []
+
     def install(self, node: str) -> None:
         template = host_path(node, "/etc/cni/template.json")
         template.parent.mkdir(exist_ok=True)
-        template.write_text(json.dumps({"cniVersion": "1.0.0", "name": "pods", "plugins": [self.plugin(node)]}))
+        plugins = [self.plugin(node), {"type": "portmap", "capabilities": {"portMappings": True}}]
+        template.write_text(json.dumps({"cniVersion": "1.0.0", "name": "pods", "plugins": plugins}))
         # Strict, as on Red Hat's systems: a packet that arrives by another path than its reply would take is dropped.
         shell(node, "printf 'net.ipv4.conf.%s.rp_filter=1\\n' all default >> /etc/sysctl.conf; sysctl -qp")
 

@@ -1,0 +1,54 @@
+"""How pods reach the controllers under a real CNI, whose eBPF may bypass netfilter and so interception."""
+
+import time
+
+import pytest
+from labkit import probes, tunnel
+from labkit.lab import kubectl, kubelab, run, wait_for
+from labkit.probes import Probe
+
+from .faults import silent_cut
+from .health import wait_until_settled
+from .labs import REAL_CNIS, Stage
+
+pytestmark = pytest.mark.labs(*REAL_CNIS)
+
+POD = Probe("w1").name
+
+
+def _status(url):
+    return kubelab("kubectl", "exec", POD, "--", "curl", "-sk", "-m3", "-o/dev/null", "-w%{http_code}", url).stdout
+
+
+def test_a_pod_reaches_controllers_that_its_worker_has_a_route_to():
+    """As with a public InternalIP, only the admitted ports then enter the device."""
+    run("w1", "ip", "route", "add", "10.0.0.0/24", "via", "192.168.1.1")
+    try:
+        wait_for("SSH takes the worker's own route", lambda: "eth0" in run("w1", "ip", "route", "get", "10.0.0.12", "dport", "22"))
+        assert _status("https://10.0.0.12:10250/healthz") == "401"
+        assert probes.user_of(POD) == "system:serviceaccount:default:default"
+    finally:
+        run("w1", "ip", "route", "delete", "10.0.0.0/24")
+
+
+@pytest.mark.stage(Stage.DISRUPTIVE)
+def test_a_pod_reaches_the_apiserver_after_a_controller_is_lost(lab, report):
+    def endpoints():
+        return kubectl("get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses[0]}")
+
+    def is_answered():
+        if _status("https://10.96.0.1/livez") != "200":
+            failures.append(time.monotonic() - started)
+            return False
+        return True
+
+    wait_for("c3 is an endpoint", lambda: "10.0.0.13" in endpoints())
+    failures = []
+    with silent_cut("c3"):
+        started = time.monotonic()
+        wait_for("Kubernetes has removed the endpoint", lambda: is_answered() and "10.0.0.13" not in endpoints())
+        removed = time.monotonic() - started
+        wait_for("ten requests in a row are answered", lambda: all(is_answered() for _ in range(10)))
+        assert tunnel.linked_servers("w1") == {"c1", "c2"}
+    wait_until_settled(lab)
+    report(f"the endpoint was removed within {removed:.0f} s; requests timed out at {[round(each) for each in failures]} s")
