@@ -2,6 +2,7 @@
 
 import json
 import re
+import uuid
 
 import pytest
 from tunnelkit import distribution, kubeapi
@@ -109,6 +110,27 @@ def test_an_ipvs_service_whose_endpoint_is_a_controller(nodes):
             chain post {{ type nat hook postrouting priority 100; mark & 0x4000 != 0 meta mark set mark ^ 0x4000 masquerade; }}
         }}'""")
     wait_for_answer(nodes["w1"], "10.96.0.7:80", "c1")
+
+
+@pytest.mark.pair("stable")
+@pytest.mark.parametrize("name", ADDRESSES)
+def test_the_ports_of_pods_are_open_and_the_machines_are_not(nodes, w2, name):
+    """The daemon needs the kernel's modules for ss(8), and reads the cgroups from inside its unit's sandbox."""
+    def answer(port):
+        return w2.run(f"socat -T20 -u TCP:{ADDRESSES[name]}:{port},connect-timeout=20 - 2>&1 || :")
+
+    uid = str(uuid.uuid4()).replace("-", "_")
+    nodes[name].run(f"""
+        systemd-run --slice=kubepods-besteffort-pod{uid}.slice socat TCP-LISTEN:9100,fork EXEC:hostname
+        systemd-run socat TCP-LISTEN:9101,fork EXEC:hostname
+        ip netns add pod; ip link add veth-pod up type veth peer eth0 netns pod; ip address add 10.244.7.1/24 dev veth-pod
+        ip -n pod address add 10.244.7.2/24 dev eth0; ip -n pod link set eth0 up; ip -n pod route add default via 10.244.7.1
+        systemd-run ip netns exec pod socat TCP-LISTEN:80,fork 'EXEC:echo pod'
+        sysctl -w net.ipv4.ip_forward=1
+        iptables -t nat -A PREROUTING -p tcp --dport 9102 -j DNAT --to-destination 10.244.7.2:80""")
+    wait_for("the pods answer", lambda: (answer(9100), answer(9102)) == (f"{name}\n", "pod\n"), 120)
+    wait_for_answer(nodes[name], "127.0.0.1:9101", name)
+    assert "Connection refused" in answer(9101)
 
 
 def reported_path(guest):

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from labkit import calico, manual, probes, tunnel
-from labkit.lab import WORKERS, get, host_path, kubectl, main_pid, manifest, run, temporary_objects, wait_for
+from labkit.lab import WORKERS, cgroup2_mount, get, kubectl, main_pid, manifest, run, temporary_objects, wait_for
 from labkit.probes import Probe
 
 from . import node_network, podnet, workloads
@@ -178,13 +178,12 @@ def test_service_with_an_endpoint_on_the_host_network(lab, pods, node, port):
 
 @pytest.mark.labs(QUICK, CALICO, FLANNEL, *REAL_CNIS)
 def test_a_host_network_pod_is_open_to_other_workers():
-    if not any(host_path("w2", f"/sys/fs/cgroup/{place}cgroup.events").exists() for place in ("", "unified/")):
+    if not cgroup2_mount("w2"):
         pytest.skip("needs cgroup v2, alone or beside v1")
     probe, address = Probe("w2", host_network=True), internal_ips()["w2"]
     fetch = ["curl", "-sS", "--max-time", "5", f"http://{address}:8080/name"]
     assert wait_for("w1 reaches the pod", lambda: run("w1", *fetch)).strip() == probe.name
     assert kubectl("exec", Probe("w1").name, "--", *fetch).strip() == probe.name
-    _assert_dropped(podnet.host("w1"), podnet.host("w2", address, 8088), address, ConnectionRefusedError)
 
 
 @pytest.mark.labs(QUICK, CALICO, FLANNEL, KUBECONFIG, *REAL_CNIS)

@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 from labkit import tunnel
-from labkit.lab import run
+from labkit.lab import run, wait_for
 from labkit.probes import Probe
 
 from . import node_network, podnet, workloads
@@ -29,13 +29,12 @@ def test_doctor_is_content(lab):
         node_network.assert_doctor_is_content(node)
 
 
-def test_a_restart_of_the_dialled_worker_keeps_its_session():
+def test_a_restart_of_the_dialled_worker_keeps_its_sessions(lab):
     before = tunnel.query("w4", "status")["instance"]
     run("w4", "systemctl", "restart", "gotunnel-client")
     read_log(Probe("w4").name, "c1")
-    status = tunnel.query("w4", "status")
-    assert status["instance"] == before
-    assert status["sessions"]["resumes"] == 1
+    assert tunnel.query("w4", "status")["instance"] == before
+    wait_for("each session is resumed", lambda: tunnel.query("w4", "status")["sessions"]["resumes"] == len(lab.controllers))
 
 
 def test_neighbours_go_on_without_their_uplink(report):

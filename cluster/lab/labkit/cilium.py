@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from .lab import DIRECTORY, expect, get, given_programs, host_path, kubectl, manifest, run, shell, wait_for
+from .lab import DIRECTORY, cgroup2_mount, expect, get, given_programs, host_path, kubectl, manifest, run, shell, wait_for
 from .overlay import config_map, daemon_set, service_account
 
 FILES: Path = DIRECTORY / "cilium"
@@ -35,7 +35,7 @@ class Cilium:
     replaces_kube_proxy: bool = False
     """With bpf.masquerade, and so with eBPF host routing."""
 
-    def settings(self, cgroups: str = "/sys/fs/cgroup") -> dict[str, str]:
+    def settings(self) -> dict[str, str]:
         """The Helm chart's defaults, but for what needs the operator or Envoy."""
         uses_ebpf = json.dumps(self.replaces_kube_proxy)
         return {
@@ -46,7 +46,6 @@ class Cilium:
             "enable-l7-proxy": "false",
             "kube-proxy-replacement": uses_ebpf,
             "enable-bpf-masquerade": uses_ebpf,
-            "cgroup-root": cgroups,
             "write-cni-conf-when-ready": "/etc/cni/net.d/05-cilium.conflist",
         }
 
@@ -60,11 +59,12 @@ class Cilium:
     def install(self, node: str) -> None:
         if not FILES.exists():
             shutil.copytree(self._programs(), FILES, symlinks=True)
-        mounts = [path for path in ("/sys/fs/cgroup", "/sys/fs/cgroup/unified") if host_path(node, f"{path}/cgroup.events").exists()]
-        expect(mounts, "Cilium needs cgroup v2, alone or beside v1")
-        files = {f"/etc/cilium/{key}": value for key, value in self.settings(mounts[0]).items()}
+        cgroups = cgroup2_mount(node)
+        expect(cgroups, "Cilium needs cgroup v2, alone or beside v1")
+        files = {f"/etc/cilium/{key}": value for key, value in (self.settings() | {"cgroup-root": cgroups}).items()}
         files |= {"/usr/lib/systemd/system/cilium.service": UNIT, "/usr/lib/systemd/system/cilium.path": TRIGGER}
-        shell(node, f"mkdir -p /etc/cilium /var/lib/cilium; cp -r {FILES}/bpf /var/lib/cilium; ln -s {FILES}/cilium-cni /usr/lib/cni")
+        shell(node, f"mkdir -p /etc/cilium /var/lib/cilium; cp -r {FILES}/bpf /var/lib/cilium")
+        run(node, "ln", "-s", str(FILES / "cilium-cni"), "/usr/lib/cni")
         for path, text in files.items():
             host_path(node, path).write_text(text)
         # Cilium writes the configuration itself.
@@ -84,11 +84,13 @@ class Cilium:
         kubectl("create", "-f", "-", stdin=manifest(objects))
         kubectl("create", "--validate=false", "--recursive", "-f", str(FILES / "crds"))
         kubeconfig = json.loads(kubectl("config", "view", "--raw", "-o", "json"))
-        kubeconfig["users"][0]["user"] = {"token": kubectl("-n", "kube-system", "create", "token", "cilium", "--duration=24h").strip()}
+        token = kubectl("-n", "kube-system", "create", "token", "cilium", "--duration=24h")
+        kubeconfig["users"][0]["user"] = {"token": token.strip()}
         (FILES / "kubeconfig").write_text(json.dumps(kubeconfig))
         run("c1", "systemctl", "enable", "--now", "cilium.path")
 
     def reconcile(self) -> None:
         for node in get("nodes")["items"]:
             name = node["metadata"]["name"]
-            wait_for(f"Cilium is ready on {name}", partial(run, name, "curl", "-fsS", "http://127.0.0.1:9879/healthz", "-w", "ok"))
+            is_ready = partial(run, name, "curl", "-fsS", "--write-out", "ready", "http://127.0.0.1:9879/healthz")
+            wait_for(f"Cilium is ready on {name}", is_ready)

@@ -161,6 +161,12 @@ def has_systemd(host: str) -> bool:
     return host_path(host, "/run/systemd/system").is_dir()
 
 
+def cgroup2_mount(host: str) -> str:
+    """Empty on a machine with only cgroup v1."""
+    places = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified")
+    return next((path for path in places if host_path(host, f"{path}/cgroup.events").exists()), "")
+
+
 def main_pid(host: str, unit: str) -> str:
     return run(host, "systemctl", "show", "--property=MainPID", "--value", unit).strip()
 
