@@ -78,7 +78,7 @@ def main() -> None:
     parser.add_argument("--busybox", action="store_true", help="add a static busybox and its applets")
     parser.add_argument("--program", nargs="*", default=[], help=f"go to {BIN}, with their libraries")
     parser.add_argument("--tree", nargs="*", default=[], help="directories that are copied to the same place")
-    parser.add_argument("--file", action="extend", nargs="*", default=[], type=pair, metavar="PATH=SOURCE", help="with its libraries")
+    parser.add_argument("--file", action="extend", nargs="*", default=[], type=pair, metavar="PATH=SOURCE")
     parser.add_argument("--link", nargs="*", default=[], type=pair, metavar="PATH=TARGET")
     parser.add_argument("--directory", nargs="*", default=[], help="empty, and writable by all")
     parser.add_argument("--command", nargs="*", default=[], help="the default arguments")

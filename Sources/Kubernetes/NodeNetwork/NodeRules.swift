@@ -104,7 +104,7 @@ struct NodeRules {
         self.add(.init("postrouting", .nat, .postrouting, priority: 110, rules))
     }
 
-    /// Before kube-proxy and the CNI. The device has no address, so their masquerading would take that of any other interface.
+    /// Before kube-proxy and the CNI. On a device without an address, their masquerading would take any interface's.
     private mutating func addSourceNAT() {
         let rule: Ruleset.Rule = [.outputInterface(self.device), .sourceNAT(self.plan.assignment.address)]
         self.add(.init("postrouting", .nat, .postrouting, priority: 90, [rule]))

@@ -20,7 +20,7 @@ def _set_up_node_network(lab):
     running = lab.controllers if lab.existing_cluster else lab.controllers[:1]
     apiservers = [manual.apiserver_command_line(host) for host in running]
     needs_setting = isinstance(lab.cni, Overlay)
-    assert not (needs_setting and lab.cni.uses_internal_ip(lab.cni.container())), "the CNI has its setting before init has offered it"
+    assert not (needs_setting and lab.cni.uses_internal_ip(lab.cni.container())), "the CNI has its setting before init"
     if lab == KUBECONFIG:
         without_kubeadm.set_up()
     else:
