@@ -37,7 +37,7 @@ def pack_files(directory, debs):
     shutil.copytree(debs, files)
     shutil.copytree(ROOT / "cluster/lab", files / "lab")
     run_script("cluster/lab/make-images", CACHE)
-    unused = shutil.ignore_patterns("kube-*", "kubectl", "etcdctl", "coredns.tar", "files", "*.deb")
+    unused = shutil.ignore_patterns("kube-*", "kubectl", "etcdctl", "coredns.tar", "files", "*.deb", "specs*", "flanneld.tar")
     shutil.copytree(CACHE, files / "lab-cache", symlinks=True, ignore=unused)
     run("mke2fs", "-q", "-t", "ext4", "-d", files, directory / "files.img", "2G", timeout=300)
     shutil.rmtree(files)
