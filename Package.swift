@@ -141,7 +141,7 @@ let package = Package(
                 "Addresses", "CEpoll", "Identity", "Support", "TLSAPI", "TunnelSession", "TunnelWire", "CoreMetrics",
                 "DequeModule", "NIOConcurrencyHelpers", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOTLS", "NIOWebSocket",
             ]),
-        library("TunnelWire", in: .tunnel, ["NIOCore"]),
+        library("TunnelWire", in: .tunnel, ["Addresses", "NIOCore"]),
 
         // Cluster
         library("ClusterAPI", in: .cluster, ["TunnelWire", "NIOCore"]),
@@ -242,7 +242,10 @@ let package = Package(
             ]),
         library(
             "Provisioning", in: .setup,
-            ["Addresses", "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Settings", "Support"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Netlink", "Settings",
+                "Support",
+            ]),
         library(
             "Recovery", in: .setup,
             [
@@ -362,7 +365,7 @@ let package = Package(
             ]),
         tests(
             "TunnelPacketsTests",
-            ["Support", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix"]),
+            ["Addresses", "Support", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix"]),
         tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
             "TunnelTransportTests",
@@ -370,7 +373,7 @@ let package = Package(
                 "Addresses", "Identity", "Settings", "Support", "TLSProviders", "TunnelSession", "TunnelTransport", "TunnelWire",
                 "Crypto", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
-        tests("TunnelWireTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
+        tests("TunnelWireTests", ["Addresses", "ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
     ]
 )

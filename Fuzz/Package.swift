@@ -30,7 +30,7 @@ let package = Package(
     targets: [
         .systemLibrary(name: "CSpawn"),
         library("Support", ["CSpawn"]),
-        library("TunnelWire", [nio]),
+        library("TunnelWire", ["Addresses", nio]),
         library(
             "TunnelSession",
             [
@@ -61,7 +61,7 @@ let package = Package(
         library("KubernetesChecks", ["Kubernetes"]),
         library("EtcdChecks", ["ClusterCore", "ClusterEtcd", nio]),
         library("TransportChecks", ["Identity", "TunnelTransport", nio]),
-        library("WireChecks", ["ClusterAPI", "ClusterCore", "TunnelWire", nio]),
+        library("WireChecks", ["Addresses", "ClusterAPI", "ClusterCore", "TunnelWire", nio]),
         library("SessionChecks", ["Support", "TunnelSession", "TunnelWire", nio]),
         library("SettingsChecks", ["Addresses", "Settings", "Support"]),
         fuzzTarget("FrameDecoderFuzz", checks: "WireChecks"),

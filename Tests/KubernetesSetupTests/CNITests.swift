@@ -1,4 +1,5 @@
 import Foundation
+import Settings
 import Testing
 import Yams
 
@@ -77,6 +78,29 @@ import Yams
         #expect(arguments == ["--iface=gotunnel0", "--iface-regex=^$(POD_IP)$|:"])
         let done = "env: [{name: FLANNELD_IFACE, value: gotunnel0}, {name: FLANNELD_IFACE_REGEX, value: '^$(POD_IP)$|:'}]"
         #expect(try cni(done).setting == nil)
+    }
+
+    @Test func dualStackCalicoGetsItsSettingForBothFamilies() throws {
+        let variables = "{name: IP6, value: autodetect}, {name: IP_AUTODETECTION_METHOD, value: kubernetes-internal-ip}"
+        let pools = try ["cidr: 10.244.0.0/16, vxlanMode: Always", "cidr: 'fd00:244::/56'"].map(self.calico)
+        let manifest = CNI.calico(try self.daemonSet("name: calico-node, env: [\(variables)]"), installation: nil, pools: pools)
+        #expect(
+            try self.container(patchedBy: manifest)?["env"]?.array().map { $0["name"]?.string } == ["IP6_AUTODETECTION_METHOD"])
+        #expect(manifest.warnings.count == 1 && manifest.warnings[0].contains("IPv6 pool without encapsulation"))
+        let operated = CNI.calico(
+            try self.daemonSet("name: calico-node", owner: "{kind: Installation, name: default}"),
+            installation: try self.calico("calicoNetwork: {ipPools: [{cidr: 'fd00:244::/56'}]}"), pools: pools)
+        for key in ["nodeAddressAutodetectionV4", "nodeAddressAutodetectionV6"] {
+            #expect(try self.patch(operated)["calicoNetwork"]?[key]?["kubernetes"]?.string == "NodeInternalIP")
+        }
+    }
+
+    @Test(arguments: ["ipv4", "ipv6"]) func ciliumNeedsIPv6InternalIPsOnlyForAnIPv6Underlay(underlay: String) throws {
+        let node = try YAMLDecoder().decode(
+            KubernetesObject.self, from: "{metadata: {name: c1}, spec: {podCIDRs: [10.244.0.0/24, 'fd00:244::/64']}}")
+        let cni = CNI.cilium(configuration: ["enable-ipv6": "true", "underlay-protocol": underlay])
+        let review = ClusterReview(nodes: [node], cni: cni, nodeCIDR: NodeNetworkSettings.defaultCIDR)
+        #expect(review.warnings.contains { $0.contains("no IPv6 InternalIP: c1") } == (underlay == "ipv6"))
     }
 
     @Test(arguments: [
@@ -158,7 +182,7 @@ import Yams
     }
 
     @Test func ciliumNeedsOnlyItsTunnel() {
-        #expect(CNI.cilium(configuration: ["routing-mode": "tunnel"]) == CNI(name: "Cilium"))
+        #expect(CNI.cilium(configuration: ["routing-mode": "tunnel"]) == CNI(name: "Cilium", needsIPv6Nodes: false))
         for configuration in [["routing-mode": "native"], ["tunnel": "disabled"]] {
             #expect(CNI.cilium(configuration: configuration).warnings.first?.hasSuffix("routingMode to tunnel.") == true)
         }

@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Provisioning
 import Testing
 
 @testable import KubernetesSetup
@@ -11,7 +12,9 @@ import Testing
 
     @Test func anAddressCountsOnceAServerCarriesPackets() throws {
         let own = self.row("198.19.0.7", "local")
-        #expect(NodeRoutes([own, self.row("198.19.0.0/16", "tunnel")]).state == .up(try #require(IPAddress("198.19.0.7"))))
+        #expect(
+            NodeRoutes([own, self.row("198.19.0.0/16", "tunnel")]).state
+                == .up(try #require(NodeIP([IPAddress(ipv4: 0xC613_0007)]))))
         #expect(NodeRoutes([own, self.row("198.19.0.0/16", "tunnel", .offline, "no link")]).state == .waiting("no link"))
         #expect(NodeRoutes([self.row("nodes", nil, .offline, "not yet")]).state == .waiting("not yet"))
         #expect(NodeRoutes([self.row("nodes", nil, .refused, "full")]).state == .refused("full"))

@@ -40,7 +40,7 @@ import Testing
         for directory in ["/data", "/other"] {
             try await self.put(
                 "[Service]\nEnvironment=A=1 \\\n \"KUBELET_EXTRA_ARGS=--root-dir=\(directory) --v=2\"\n", at: dropIn)
-            try await self.run(kubelet.setUp { .loopback })
+            try await self.run(kubelet.setUp { try #require(NodeIP([.loopback])) })
             let line = "KUBELET_EXTRA_ARGS=\"--root-dir=\(directory) --v=2 --node-ip=127.0.0.1\"\n"
             #expect(try self.machine.text(at: "/etc/default/kubelet") == "#KUBELET_EXTRA_ARGS=\n" + line)
         }
@@ -133,7 +133,7 @@ import Testing
         try await self.put(original, at: file)
         for text in ["198.19.0.7", "198.19.0.7", "198.19.0.8"] {
             let address = try #require(IPAddress(text))
-            try await self.run(kubelet.setUp { address })
+            try await self.run(kubelet.setUp { try #require(NodeIP([address])) })
             #expect(try self.machine.text(at: file) == "KUBELET_EXTRA_ARGS=--node-ip=\(text) --v=2\n")
         }
         try await self.run(kubelet.undo())
@@ -145,7 +145,7 @@ import Testing
         try await self.put("", at: "/etc/default/kubelet")
         try await self.put(
             "EnvironmentFile=-/etc/sysconfig/kubelet", at: "/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf")
-        try await self.run(kubelet.setUp { address })
+        try await self.run(kubelet.setUp { try #require(NodeIP([address])) })
         #expect(try self.machine.text(at: "/etc/sysconfig/kubelet") == "KUBELET_EXTRA_ARGS=--node-ip=198.19.0.7\n")
         try await self.run(kubelet.undo())
         #expect(!self.machine.hasFile("/etc/sysconfig/kubelet"))

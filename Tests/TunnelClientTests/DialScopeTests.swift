@@ -1,4 +1,5 @@
 import Addresses
+import NodeNetwork
 import Testing
 import TunnelWire
 
@@ -6,10 +7,16 @@ import TunnelWire
 
 /// The worker that dials has 192.168.1.10/24.
 @Suite struct DialScopeTests {
+    private var ownIPv6 = ["2001:db8:1::10", "fd00:1::10"]
+
     private func candidates(_ claimed: String, port: UInt16 = 17_100, seenAt: String = "", dialled: UInt16 = 0) -> [String] {
-        let scope = DialScope(
-            locals: [.init(address: 0xC0A8_010A, prefixLength: 24)], ranges: [CIDR("198.19.0.0/16")].compactMap(\.self))
-        var locator = Locator(port: port, locals: [.init(address: IPAddress(claimed)?.ipv4 ?? 0, prefixLength: 0)])
+        var scope = DialScope(ranges: [CIDR("198.19.0.0/16")].compactMap(\.self))
+        scope.lans.ipv4 = [.init(address: 0xC0A8_010A, prefixLength: 24)]
+        scope.lans.ipv6 = self.ownIPv6.compactMap { IPAddress($0) }.map { .init($0, subnet: CIDR(around: $0, length: 64)) }
+        let address = IPAddress(claimed) ?? .any
+        var locator = Locator(
+            port: port, locals: address.ipv4.map { [.init(address: $0, prefixLength: 0)] } ?? [],
+            ipv6: IPv6Address(address).map { [$0] } ?? [])
         locator.observed = IPAddress(seenAt)?.bytes ?? []
         locator.dialledPort = dialled
         return scope.candidates(of: locator).map { "\($0.address)" }
@@ -21,6 +28,16 @@ import TunnelWire
 
     @Test(arguments: ["127.0.0.1", "169.254.0.9", "10.0.0.1", "203.0.113.7", "192.168.1.10"])
     func aWorkerCanOnlyClaimAnotherAddressOfTheLAN(address: String) { #expect(self.candidates(address).isEmpty) }
+
+    @Test(arguments: [
+        ("2001:db8:2::7", true), ("fd00:1::11", true), ("fd00:2::11", false), ("2001:db8:1::10", false), ("::1", false),
+        ("fe80::1", false), ("::ffff:10.0.0.1", false), ("64:ff9b::10.0.0.1", false), ("fd6b:3e91:c427::c613:2", false),
+    ])
+    mutating func anIPv6AddressIsDialledIfItIsGlobalOrOnTheLAN(address: String, isDialled: Bool) {
+        #expect(self.candidates(address) == (isDialled ? ["[\(address)]:17100"] : []))
+        self.ownIPv6 = []
+        #expect(self.candidates(address).isEmpty)
+    }
 
     @Test func aWorkerCannotChooseThePort() { #expect(self.candidates("192.168.1.11", port: 22, seenAt: "203.0.113.7").isEmpty) }
 

@@ -7,29 +7,29 @@ import TunnelWire
 
 @Suite struct NodeReportsTests {
     private static let (first, second, host): (NodeAddress, NodeAddress, NodeAddress) = (0xC613_0001, 0xC613_0002, 0x0A00_0001)
-    private let current = NodeAssignment(address: IPAddress(ipv4: Self.first), ranges: [], hosts: [IPAddress(ipv4: Self.host)])
+    private let current = NodeAssignment(address: Self.first.ip, ranges: [], hosts: [Self.host.ip])
 
     @Test func theAddressChangesOnlyWhenNoServerConfirmsIt() {
         let (old, new) = (NodeNetworkInfo(address: Self.first), NodeNetworkInfo(address: Self.second))
-        #expect(NodeReports.merge([new, old], into: self.current)?.address.ipv4 == Self.first)
-        #expect(NodeReports.merge([NodeNetworkInfo(), new], into: self.current)?.address.ipv4 == Self.second)
+        #expect(NodeReports.merge([new, old], into: self.current)?.address.node == Self.first)
+        #expect(NodeReports.merge([NodeNetworkInfo(), new], into: self.current)?.address.node == Self.second)
         #expect(NodeReports.merge([NodeNetworkInfo(problem: "off")], into: self.current) == nil)
     }
 
     @Test(arguments: [false, true]) func hostsAreForgottenOnlyWhenAServerKnowsTheNodes(isComplete: Bool) {
-        let info = NodeNetworkInfo(address: Self.first, isComplete: isComplete, hosts: [Self.host + 1])
+        let info = NodeNetworkInfo(address: Self.first, isComplete: isComplete, hosts: [0x0A00_0002])
         #expect(
-            NodeReports.merge([info], into: self.current)?.hosts.map(\.ipv4) == (isComplete ? [] : [Self.host]) + [Self.host + 1])
+            NodeReports.merge([info], into: self.current)?.hosts.map(\.node) == (isComplete ? [] : [Self.host]) + [0x0A00_0002])
     }
 
     @Test func eachServersPortsApplyToItsOwnMachineAndToOrdinaryNodes() {
-        let hosts = [Self.host, Self.host + 1, Self.host + 2]
+        let hosts = [Self.host, 0x0A00_0002, 0x0A00_0003]
         func ports(second: NodeNetworkInfo.Details?) -> [[String]] {
             let infos = zip(hosts, [.init(ownPorts: [22...22]), second]).map {
                 NodeNetworkInfo(address: Self.first, hosts: hosts, own: [$0], details: $1)
             }
             let merged = NodeReports.merge(infos, into: nil)
-            return hosts.map { merged?.hostPorts[IPAddress(ipv4: $0)]?.map(\.description).sorted() ?? [] }
+            return hosts.map { merged?.hostPorts[$0.ip]?.map(\.description).sorted() ?? [] }
         }
         #expect(ports(second: .init()) == [["22"], [], ["22"]])
         #expect(ports(second: nil)[1] == ["1-65535"], "version 0.3.0 may admit any port")

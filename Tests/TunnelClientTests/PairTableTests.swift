@@ -83,7 +83,7 @@ import TunnelWire
     }
 
     @Test mutating func atTheLimitABusyPairReplacesAQuietOneButNoNeighbour() {
-        for address in NodeAddress(10)..<500 { _ = self.table.count([address: 10], now: self.now) }
+        for address in (10..<500).map({ NodeAddress($0) }) { _ = self.table.count([address: 10], now: self.now) }
         _ = self.table.count([600: 100], now: self.now)
         #expect(self.table.pairs.count == Limits.paths)
         #expect([2, 499, 600].filter { self.table.pairs[$0] != nil } == [2, 600])

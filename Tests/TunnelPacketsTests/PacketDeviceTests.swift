@@ -66,7 +66,7 @@ import TunnelWire
 
     @Test func paddingMovesEveryOffsetAndChangesNothingElse() async throws {
         _ = try await self.attach(.tunnel, .paddedTunnel)
-        self.device.set(OverlayEndpoints(addresses: [0xC613_0002], ports: [8_472]))
+        self.device.set(OverlayEndpoints(addresses: [.ipv4(0xC613_0002)], ports: [8_472]))
         self.device.write([try #require(Packet(ByteBuffer(bytes: overlaySample())))])
         let bytes = self.written()
         let header: [UInt8] = [9, 0x21, 0, 0, 0xE8, 3, 86, 0, 16, 0] + Array(repeating: 0, count: 10) + [36, 0, 66, 0]
@@ -85,7 +85,7 @@ import TunnelWire
     @Test(arguments: [(0xC613_0003, 8_472), (0xC613_0002, 4_789)] as [(UInt32, Int)])
     func whatMayBeForwardedIsSplitInsteadOfPadded(address: UInt32, port: Int) async throws {
         _ = try await self.attach(.tunnel, .paddedTunnel)
-        self.device.set(OverlayEndpoints(addresses: [address], ports: [port]))
+        self.device.set(OverlayEndpoints(addresses: [.ipv4(NodeAddress(address))], ports: [port]))
         self.device.write([try #require(Packet(ByteBuffer(bytes: overlaySample())))])
         let bytes = self.written()
         #expect(bytes.withUnsafeBytes { OffloadHeader($0)?.segmentation } == .udp)

@@ -14,7 +14,7 @@ import TunnelWire
         let peer = Recorder()
 
         func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
-            packet.source == 1 ? self.decision : .drop(.forbidden)
+            packet.source == .ipv4(1) ? self.decision : .drop(.forbidden)
         }
         func link(toWorker name: String) -> (any PacketLink)? { self.worker }
         func link(toServer name: ServerName) -> (any PacketLink)? { self.peer }
@@ -57,7 +57,7 @@ import TunnelWire
             if isLast { continuation.finish() }
         }
         let home = Placement.loop(key: Placement.key(client: "w1"), count: 2)
-        let sent = (0..<100).map { packet(to: $0, length: 60_000) }
+        let sent = (0..<100).map { packet(to: NodeAddress($0), length: 60_000) }
         let preferred = try await loop.submit {
             let own = PacketSwitch(loop: 1 - home, routes: Routes(decision: .worker("w1", mayRelay: false)), device: Recorder())
             own.inboxes = [inbox, inbox]

@@ -7,6 +7,7 @@ import TunnelWire
 /// A link or a device.
 final class Recorder: PacketLink, PacketSink {
     var isEnded = false
+    var takesIPv6 = true
     var fitness = PacketPath.Fitness.ready
     var runs: [[Packet]] = []
     var flushes = 0
@@ -25,7 +26,7 @@ final class Recorder: PacketLink, PacketSink {
 
 func packet(from source: NodeAddress = 1, to destination: NodeAddress = 2, length: Int = 20) -> Packet {
     var payload = ByteBuffer(repeating: 0, count: OffloadHeader.length)
-    payload.writeMultipleIntegers(0x4500_0000 + UInt32(length), UInt64(0), source, destination)
+    payload.writeMultipleIntegers(0x4500_0000 + UInt32(length), UInt64(0), source.number, destination.number)
     payload.writeRepeatingByte(0, count: length - 20)
     guard let packet = Packet(payload) else { preconditionFailure("no packet has the length \(length)") }
     return packet

@@ -1,5 +1,7 @@
+import Addresses
 import Testing
 import TunnelPackets
+import TunnelWire
 
 @Suite struct WorkerSwitchTests {
     @Test func onlyItsOwnAddressReceives() {
@@ -17,6 +19,33 @@ import TunnelPackets
         worker.address = 2
         worker.receive([packet(from: 9, to: 2), packet(from: 1, to: 3), packet(from: 1, to: 2)], from: 1)
         #expect(device.runs == [[packet(from: 1, to: 2)]])
+    }
+
+    private func echo(from source: IPv6Address, to destination: IPv6Address) throws -> Packet {
+        try #require(Packet.echoRequest(from: .ipv6(source), to: .ipv6(destination), mark: 0))
+    }
+
+    @Test func aDirectLinkCarriesOnlyItsOwnersIPv6() throws {
+        let (device, own) = (Recorder(), NodeAddress(2).uniqueLocal)
+        let host = try #require(IPAddress("fd00::1").flatMap(IPv6Address.init))
+        let worker = WorkerSwitch(device: device)
+        (worker.address, worker.ipv6Hosts) = (2, [host: 7])
+        let packets = try [host, NodeAddress(1).uniqueLocal].map { try self.echo(from: $0, to: own) }
+        worker.receive(packets)
+        worker.ipv6Address = own
+        worker.receive(packets, from: 1)
+        worker.receive(packets + [try self.echo(from: host, to: host)], from: 7)
+        #expect(device.runs == [[packets[1]], [packets[0]]])
+    }
+
+    @Test func ipv6AvoidsALinkToAnOlderVersion() throws {
+        let (direct, server) = (Recorder(), Recorder())
+        direct.takesIPv6 = false
+        let worker = WorkerSwitch(device: Recorder())
+        (worker.carriers, worker.directLinks) = ([(server, [7])], [2: direct])
+        let ipv6 = try self.echo(from: NodeAddress(1).uniqueLocal, to: NodeAddress(2).uniqueLocal)
+        worker.send([packet(to: 2), ipv6])
+        #expect((direct.runs, server.runs) == ([[packet(to: 2)]], [[ipv6]]))
     }
 
     @Test func aSilentDirectLinkYieldsToAServer() {

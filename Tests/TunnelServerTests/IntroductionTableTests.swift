@@ -13,7 +13,7 @@ import TunnelWire
     private var table = IntroductionTable()
     private var cluster: IntroductionTable.Cluster
 
-    private static func address(_ worker: UInt8) -> NodeAddress { 0xC613_0000 + NodeAddress(worker) }
+    private static func address(_ worker: UInt8) -> NodeAddress { NodeAddress(0xC613_0000 + UInt32(worker)) }
 
     private static func key(_ worker: UInt8) -> AuthenticationKey {
         AuthenticationKey(tokenID: "0000000\(worker)", revealed: Array(repeating: worker, count: 32))
@@ -30,7 +30,7 @@ import TunnelWire
         var records = Records()
         for worker in UInt8(1)...3 {
             let name = "w\(worker)"
-            input.addresses[.worker(name)] = NodeAddressRecord(address: IPAddress(ipv4: Self.address(worker)))
+            input.addresses[.worker(name)] = NodeAddressRecord(address: Self.address(worker).ip)
             records[RecordKind.worker.key(name)] = MachineRecord(key: Self.key(worker), since: Timestamp(milliseconds: 1)).bytes
             var claims = RouteClaims(isNode: true)
             claims.locator = Self.locator(behind: worker / 3)

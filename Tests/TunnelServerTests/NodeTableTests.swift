@@ -34,13 +34,36 @@ import TunnelWire
 
     private func route(_ source: String, _ destination: String, from origin: NodeTable.Origin) throws -> NodeTable.Decision {
         var payload = ByteBuffer(repeating: 0, count: OffloadHeader.length)
-        payload.writeMultipleIntegers(UInt32(0x4500_0014), UInt64(0))
+        payload.writeBytes(source.contains(":") ? [0x60, 0, 0, 0, 0, 0, 59, 64] : [0x45, 0, 0, 20, 0, 0, 0, 0, 0, 0, 0, 0])
         payload.writeBytes(try Self.address(source).bytes + Self.address(destination).bytes)
         return NodeTable(self.input).route(try #require(Packet(payload)), from: origin)
     }
 
     private func fromWorker(to destination: String) throws -> NodeTable.Decision {
         try self.route("198.19.0.1", destination, from: .worker(0xC613_0001))
+    }
+
+    @Test mutating func ipv6FollowsTheSameTable() throws {
+        func fromWorker(_ source: String = "fd6b:3e91:c427::198.19.0.1", to destination: String) throws -> NodeTable.Decision {
+            try self.route(source, destination, from: .worker(0xC613_0001))
+        }
+        // n0 claims a controller's address, and w2's kubelet one of its own choice.
+        self.input.nodes = try [("n0", "10.0.0.9", 1), ("c1", "10.0.0.1", 1), ("c2", "10.0.0.2", 2), ("w2", "198.19.0.2", 5)].map
+        {
+            var node = try Self.node($0, $1, isControlPlane: $0.hasPrefix("c"))
+            (node.internalIPv6, node.podCIDRs) = (IPAddress("fd00::\($2)"), [try #require(CIDR("fd00:244::/64"))])
+            return node
+        }
+        #expect(try fromWorker(to: "fd6b:3e91:c427::198.19.0.2") == .worker("w2", mayRelay: true))
+        #expect(try fromWorker(to: "fd00::1") == .server("c1", orDevice: true))
+        #expect(try fromWorker(to: "fd00::2") == .device)
+        for unknown in ["fd00::5", "fd6b:3e91:c427::10.0.0.2", "fd6b:3e91:c427::198.19.9.2", "fd6b:3e91:c427::198.19.0.3"] {
+            #expect(try fromWorker(to: unknown) == .drop(.forbidden))
+        }
+        #expect(try fromWorker("fd00::1", to: "fd00::2") == .drop(.forbidden))
+        // Without an address of its own, this machine has no filter for what it would forward.
+        self.input.nodes?[2].internalIPv6 = nil
+        #expect(try fromWorker(to: "fd00::1") == .server("c1", orDevice: false))
     }
 
     @Test func aJoinOrRevocationRebuildsNoTable() throws {

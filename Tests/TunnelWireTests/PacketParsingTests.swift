@@ -16,13 +16,13 @@ import TunnelWire
 
     @Test func itsFrameIsOneThatOlderPeersSkipWithoutCounting() throws {
         let packet = try #require(Self.packet(Self.segmented))
-        #expect((packet.source, packet.destination) == (0xC613_0001, 0xC000_0201))
+        #expect((packet.source, packet.destination) == (.ipv4(0xC613_0001), .ipv4(0xC000_0201)))
         #expect(Array(packet.frame().readableBytesView) == rawFrame(0xF0, Array(packet.payload.readableBytesView)))
         #expect(FrameType.packet.header.isOptional && !FrameType.packet.header.isSequenced)
     }
 
-    /// IPv6, options such as source routes, and lengths that are not the payload's.
-    @Test(arguments: ["6000 0050", "4600 0050", "4500 004f", "4500 0051"])
+    /// Another version, options such as source routes, and lengths that are not the payload's.
+    @Test(arguments: ["5500 0050", "4600 0050", "4500 004f", "4500 0051"])
     func otherHeadersAreRefused(start: String) { #expect(Self.packet(start: start) == nil) }
 
     @Test(arguments: [

@@ -10,7 +10,22 @@ import TunnelWire
         let denied = Introduction(address: 3, name: nil, verdict: .denied(.unknown))
         let granted = Introduction(
             address: 4, name: "w2", verdict: .granted(key: Array(repeating: 7, count: 32)), locator: locator, isNeighbour: true)
+        let (ipv6, ipv6Bytes) = (NodeAddress(9).uniqueLocal, "fd6b3e91c4270000 0000000000000009")
+        let dualStack = Locator(port: 1, locals: [], ipv6: [ipv6])
         let messages: [(ControlMessage, UInt8, String)] = [
+            // What is new follows all that version 0.4.0 reads.
+            (.paths(PathReport(locator: dualStack)), 0xB2, "05 0001 00 00 0000 0000 11 01 " + ipv6Bytes),
+            (
+                .introductions(
+                    Introductions(
+                        isEnabled: true,
+                        workers: [.init(address: 3, name: nil, verdict: .denied(.unknown), locator: dualStack), denied])),
+                0xB3, "03 0002 00000003 02 0001 00 00 0000 01 00000003 00 01 11 01 " + ipv6Bytes
+            ),
+            (
+                .nodeNetwork(NodeNetworkInfo(details: .init(ipv6Hosts: [4: ipv6]))), 0xB1,
+                "00000000 02 00 0000 0000 0000 0000 0000 0000 08 0001 00000004 " + ipv6Bytes
+            ),
             (.routes(RouteClaims(isNode: true, destinations: ["w1"])), 0x98, "01 0001 02 7731"),
             (
                 .node(NodeInfo(apiserver: [PeerAddress(host: "a", port: 443)], podCIDRs: ["b"])), 0x99,

@@ -44,9 +44,11 @@ package struct PingProbe: Codable, Sendable, Equatable {
     package var reason: String?
     /// Between two workers: why the path is not direct.
     package var relayReason: String?
+    /// `IPv6` for an echo of that family; left out otherwise.
+    package var family: String?
 
     private enum CodingKeys: String, CodingKey {
-        case path, rttSeconds, reason, relayReason
+        case path, rttSeconds, reason, relayReason, family
     }
 
     package init(path: [String], rttSeconds: Double?, reason: String?) {

@@ -50,3 +50,8 @@ extension RouteRow {
         self.init(destination: destination, kind: .path, via: problem == nil ? "direct" : "servers", reason: problem)
     }
 }
+
+extension RouteRow {
+    /// Of a row of the node network.
+    package var isIPv6: Bool { self.destination.contains(":") }
+}

@@ -49,6 +49,9 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     /// Whether it is in one of the IPv4 ranges of RFC 1918.
     package var isPrivate: Bool { ipv4.map { $0 >> 24 == 10 || $0 >> 20 == 0xAC1 || $0 >> 16 == 0xC0A8 } ?? false }
 
+    /// Whether it is in fc00::/7, IPv6's counterpart of those (RFC 4193).
+    package var isUniqueLocal: Bool { isIPv6 && bytes[0] & 0xfe == 0xfc }
+
     /// 127.0.0.0/8 or ::1.
     package var isLoopback: Bool { isIPv6 ? bytes.dropLast().allSatisfy { $0 == 0 } && bytes.last == 1 : bytes.first == 127 }
 

@@ -220,6 +220,8 @@ package struct ServerRecord: Equatable, Sendable {
     package var software: String
     /// Nil unless it carries the node network's packets. Then its Node's InternalIP, or 0 if it is on no Node.
     package var nodeHost: NodeAddress?
+    /// Whether its own machine is reached by IPv6.
+    package var carriesIPv6: Bool = false
 
     package init(clientAddresses: [PeerAddress], isDraining: Bool, software: String) {
         self.clientAddresses = Array(clientAddresses.prefix(Limits.peerAddresses))
@@ -231,9 +233,9 @@ package struct ServerRecord: Equatable, Sendable {
         let addresses = self.clientAddresses.prefix(Limits.peerAddresses)
         buffer.writeInteger(UInt8(addresses.count))
         for address in addresses { address.write(into: &buffer) }
-        buffer.writeInteger(UInt8((self.isDraining ? 1 : 0) | (self.nodeHost == nil ? 0 : 0x80)))
+        buffer.writeInteger(UInt8((self.isDraining ? 1 : 0) | (self.carriesIPv6 ? 0x40 : 0) | (self.nodeHost == nil ? 0 : 0x80)))
         buffer.writeWireText(self.software)
-        if let nodeHost { buffer.writeInteger(nodeHost) }
+        if let nodeHost { buffer.writeWire(nodeHost) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -244,7 +246,8 @@ package struct ServerRecord: Equatable, Sendable {
         let flags = try buffer.readWire(UInt8.self, "server flags")
         self.isDraining = flags & 1 != 0
         self.software = try buffer.readWireText("software")
-        self.nodeHost = flags & 0x80 == 0 ? nil : try buffer.readWire(UInt32.self, "InternalIP")
+        self.nodeHost = flags & 0x80 == 0 ? nil : try buffer.readNodeAddress("InternalIP")
+        self.carriesIPv6 = flags & 0x40 != 0
     }
 }
 

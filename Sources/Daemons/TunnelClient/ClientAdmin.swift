@@ -73,13 +73,13 @@ struct ClientAdmin: AdminSource {
 
     func ping(worker: String?) async throws -> [PingProbe] {
         guard let worker else { return try await self.pingServers() }
-        let probe: EventLoopFuture<PingProbe> = try await self.client.onLoop { own in
+        let probes: EventLoopFuture<[PingProbe]> = try await self.client.onLoop { own in
             guard let pinger = own.pinger else {
                 throw AdminError(400, "without the node network, a worker pings only its servers: leave out the name")
             }
             return pinger.ping(worker)
         }
-        return [try await probe.get()]
+        return try await probes.get()
     }
 
     private func pingServers() async throws -> [PingProbe] {

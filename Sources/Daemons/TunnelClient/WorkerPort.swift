@@ -1,5 +1,6 @@
 import Addresses
 import Daemon
+import Glibc
 import Identity
 import Logging
 import NIOCore
@@ -85,6 +86,11 @@ package final class WorkerPort: LinkHost {
     /// Why it does not listen although it should.
     var problem: String? { if case .failed(let reason) = self.state { reason } else { nil } }
 
+    /// Whether the configured address includes that one.
+    func listens(at own: IPAddress) -> Bool {
+        self.address.address.map { $0 == own || $0.isAny && $0.isIPv6 == own.isIPv6 } == true
+    }
+
     func accept(_ keys: [String: AuthenticationKey]) { self.pairKeys.keys.replace(with: keys) }
 
     package func session(for peer: AuthenticatedPeer) -> SessionDecision {
@@ -138,9 +144,15 @@ package final class WorkerPort: LinkHost {
         }
     }
 
+    private static var hasIPv6Sockets: Bool {
+        let descriptor: CInt = socket(AF_INET6, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        return descriptor >= 0 ? Glibc.close(descriptor) == 0 : errno != EAFNOSUPPORT
+    }
+
     private func bind() -> EventLoopFuture<any Channel> {
         let eventLoop: any EventLoop = self.environment.eventLoop
-        let host: String = "\(self.address.host)"
+        // `join` writes `::`, and the kernel may have lost IPv6 since.
+        let host: String = self.address.address?.isAny == true && !Self.hasIPv6Sockets ? "0.0.0.0" : "\(self.address.host)"
         do {
             var rng = SystemRandomNumberGenerator()
             let certificate: ServerCertificate = try .ephemeral(name: Self.party.name)

@@ -9,6 +9,8 @@ package struct HostNetworks: Sendable, Equatable {
         /// The connected subnet, or the peer of a point-to-point link.
         package var subnet: CIDR
         package var interface: UInt32
+        /// False for an IPv6 address that is temporary (RFC 8981), deprecated or not usable yet.
+        package var isStable: Bool = true
 
         package init(_ address: IPAddress, subnet: CIDR, interface: UInt32 = 0) {
             (self.address, self.subnet, self.interface) = (address, subnet, interface)
@@ -17,6 +19,10 @@ package struct HostNetworks: Sendable, Equatable {
 
     package var addresses: Set<Address>
     package var gateways: Set<IPAddress>
+    /// The interfaces with an IPv6 router. Its address is usually link-local, and so does not tell the interface.
+    package var ipv6Uplinks: Set<UInt32> = []
+    /// The families for which the main table has a default route, apart from that of the node network.
+    package var routedFamilies: Set<AddressFamily> = [.ipv4]
 
     package init(addresses: Set<Address> = [], gateways: Set<IPAddress> = []) {
         (self.addresses, self.gateways) = (addresses, gateways)
@@ -29,6 +35,7 @@ package struct HostNetworks: Sendable, Equatable {
 
     package static func read() throws(KernelError) -> HostNetworks {
         var host = HostNetworks()
+        host.routedFamilies = []
         let headerLength = MemoryLayout<ifaddrmsg>.size
         let request = NetlinkMessage(type: UInt16(RTM_GETADDR), header: [UInt8](repeating: 0, count: headerLength))
         try NetlinkSocket(NETLINK_ROUTE).dump(request) { body in
@@ -36,16 +43,28 @@ package struct HostNetworks: Sendable, Equatable {
             guard let peer = attributes[IFA_ADDRESS].flatMap({ IPAddress(packed: $0) }) else { return }
             let subnet = CIDR(around: peer, length: Int(body.dropFirst().integer(UInt8.self)))
             let own = attributes[IFA_LOCAL].flatMap { IPAddress(packed: $0) } ?? peer
-            host.addresses.insert(Address(own, subnet: subnet, interface: body.dropFirst(4).integer(UInt32.self)))
+            var address = Address(own, subnet: subnet, interface: body.dropFirst(4).integer(UInt32.self))
+            let flags = CInt(body.dropFirst(2).integer(UInt8.self))
+            address.isStable = !own.isIPv6 || flags & (IFA_F_SECONDARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE) == 0
+            host.addresses.insert(address)
         }
         let device = try Interface.named(NodeNetworkSettings.interface)?.index
         for family in [AddressFamily.ipv4, .ipv6] {
             _ = try Route.all(in: Route.mainTable, family) { route in
-                host.gateways.formUnion(Self.gateways(of: route, device: device))
+                host.add(route, device: device)
                 return false
             }
         }
         return host
+    }
+
+    private mutating func add(_ route: Route, device: UInt32?) {
+        let gateways: [IPAddress] = Self.gateways(of: route, device: device)
+        self.gateways.formUnion(gateways)
+        if gateways.contains(where: \.isIPv6), let interface = route.interface { self.ipv6Uplinks.insert(interface) }
+        if route.destination.length == 0, device == nil || route.interface != device {
+            self.routedFamilies.insert(AddressFamily(route.destination.network))
+        }
     }
 
     /// The next hops that are routers of this host. An overlay's are not: it routes another Node's pods through an address among
@@ -58,7 +77,9 @@ package struct HostNetworks: Sendable, Equatable {
 
     /// Without what belongs to one interface.
     package func excluding(interface index: UInt32?) -> HostNetworks {
-        HostNetworks(addresses: self.addresses.filter { $0.interface != index }, gateways: self.gateways)
+        var host: HostNetworks = self
+        host.addresses = self.addresses.filter { $0.interface != index }
+        return host
     }
 
     /// Without the node network's own device.
@@ -66,10 +87,14 @@ package struct HostNetworks: Sendable, Equatable {
         try Self.read().excluding(interface: try Interface.named(NodeNetworkSettings.interface)?.index)
     }
 
-    /// The name of the interface of the IPv4 default route.
+    /// The name of the interface of the default route, by preference IPv4's.
     package static var defaultInterface: String? {
-        let route = try? Route.all(in: Route.mainTable, .ipv4) { $0.destination.length == 0 }.first
-        return try? Interface.all().first { $0.index == route?.interface }?.name
+        let routes: [Route] = AddressFamily.all(hasIPv6: true).flatMap { family in
+            (try? Route.all(in: Route.mainTable, family) { $0.destination.length == 0 }) ?? []
+        }
+        let interfaces: [Interface] = (try? Interface.all()) ?? []
+        return routes.compactMap { route in interfaces.first { $0.index == route.interface }?.name }
+            .first { $0 != NodeNetworkSettings.interface }
     }
 
     /// Whether packets for the address need no gateway, as those for this Node's own pods do not.

@@ -20,8 +20,12 @@ package struct Interface: Sendable {
     private let isUp: Bool
     package let hasCarrier: Bool
     private let sysctls: [UInt8]
+    /// False if the kernel has no IPv6, or the sysctl `disable_ipv6` is set.
+    package let hasIPv6: Bool
 
     private static let headerLength = MemoryLayout<ifinfomsg>.size
+    /// `DEVCONF_DISABLE_IPV6`, from <linux/ipv6.h>.
+    private static let disableIPv6Index: Int = 26
 
     package static func named(_ name: String) throws(KernelError) -> Interface? {
         let request = Self.message(RTM_GETLINK, index: 0, [.init(IFLA_IFNAME, .text(name))])
@@ -53,8 +57,13 @@ package struct Interface: Sendable {
         self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
         self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
         self.hasCarrier = attributes[IFLA_CARRIER]?.first == 1
-        self.sysctls = Array(NetlinkAttributes(NetlinkAttributes(attributes[IFLA_AF_SPEC])[Int(AF_INET)])[IFLA_INET_CONF] ?? [])
-        let source = NetlinkAttributes(kind[IFLA_INFO_DATA])[IFLA_VXLAN_LOCAL].flatMap { IPAddress(packed: $0) }
+        let families = NetlinkAttributes(attributes[IFLA_AF_SPEC])
+        self.sysctls = Array(NetlinkAttributes(families[Int(AF_INET)])[IFLA_INET_CONF] ?? [])
+        self.hasIPv6 =
+            NetlinkAttributes(families[Int(AF_INET6)])[IFLA_INET6_CONF]?.dropFirst(4 * Self.disableIPv6Index).integer(UInt32.self)
+            == 0
+        let data = NetlinkAttributes(kind[IFLA_INFO_DATA])
+        let source = (data[IFLA_VXLAN_LOCAL] ?? data[IFLA_VXLAN_LOCAL6]).flatMap { IPAddress(packed: $0) }
         self.vxlanSource = kind[IFLA_INFO_KIND]?.text == "vxlan" ? source : nil
     }
 
@@ -77,11 +86,25 @@ package struct Interface: Sendable {
 
     /// Adds or deletes a single address.
     package func change(_ type: Int, _ address: IPAddress) throws(KernelError) {
+        // Until duplicate address detection has ended, no route could have it as its source.
+        let flags = UInt8(address.isIPv6 ? IFA_F_NODAD : 0)
         let message = NetlinkMessage(
             type: UInt16(type), flags: type == RTM_NEWADDR ? NLM_F_CREATE : 0,
-            header: [AddressFamily(address).code, UInt8(8 * address.bytes.count), 0, 0] + .host(self.index),
+            header: [AddressFamily(address).code, UInt8(8 * address.bytes.count), flags, 0] + .host(self.index),
             attributes: [.init(IFA_LOCAL, address.bytes), .init(IFA_ADDRESS, address.bytes)])
         try NetlinkSocket(NETLINK_ROUTE).change(message, to: "set the address of \(self.name)", unless: EEXIST, EADDRNOTAVAIL)
+    }
+
+    /// Adds an IPv6 nexthop object for it. When the carrier ends, the kernel deletes that and the routes that use it.
+    ///
+    /// A point-to-point device needs no gateway, but the kernel learns no path MTU for a nexthop object without one.
+    package func addNextHop(id: UInt32) throws(KernelError) {
+        let gateway: [UInt8] = IPAddress("fe80::1")?.bytes ?? []
+        let message = NetlinkMessage(
+            type: UInt16(RTM_NEWNEXTHOP), flags: NLM_F_CREATE | NLM_F_EXCL,
+            header: [AddressFamily.ipv6.code, 0, UInt8(RTPROT_KERNEL), 0, 0, 0, 0, 0],
+            attributes: [.init(NHA_ID, .host(id)), .init(NHA_OIF, .host(self.index)), .init(NHA_GATEWAY, gateway)])
+        try NetlinkSocket(NETLINK_ROUTE).change(message, to: "add a nexthop", unless: EEXIST)
     }
 
     package func delete() throws(KernelError) {

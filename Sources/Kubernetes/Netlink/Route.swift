@@ -12,6 +12,8 @@ package struct Route: Hashable, Sendable {
     package var interface: UInt32?
     /// More than one only in a route that was read.
     package var gateways: [IPAddress] = []
+    /// The ID of a nexthop object, which takes the place of the interface.
+    package var nextHop: UInt32?
     /// The preferred source address.
     package var source: IPAddress?
     /// The flag `onlink`: the gateway need not be in a subnet of the interface. Only in a route that was read.
@@ -45,7 +47,8 @@ package struct Route: Hashable, Sendable {
         ]
         let attributes: [NetlinkAttribute?] = [
             .init(RTA_DST, self.destination.network.bytes), .init(RTA_TABLE, .host(self.table)),
-            .init(RTA_PRIORITY, .host(self.metric)), self.interface.map { .init(RTA_OIF, .host($0)) },
+            .init(RTA_PRIORITY, .host(self.metric)),
+            self.nextHop.map { .init(RTA_NH_ID, .host($0)) } ?? self.interface.map { .init(RTA_OIF, .host($0)) },
             self.gateways.first.map { .init(RTA_GATEWAY, $0.bytes) }, self.source.map { .init(RTA_PREFSRC, $0.bytes) },
         ]
         return NetlinkMessage(type: UInt16(type), flags: flags, header: header, attributes: attributes.compactMap(\.self))
@@ -117,5 +120,6 @@ extension Route {
             isLocal: header[7] == RTN_LOCAL, interface: attributes[RTA_OIF]?.integer(UInt32.self),
             gateways: ([attributes] + hops).compactMap { address($0[RTA_GATEWAY]) }, source: address(attributes[RTA_PREFSRC]),
             isOnLink: body.dropFirst(8).integer(CInt.self) & RTNH_F_ONLINK != 0)
+        self.nextHop = attributes[RTA_NH_ID]?.integer(UInt32.self)
     }
 }

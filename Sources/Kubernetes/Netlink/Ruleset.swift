@@ -105,9 +105,11 @@ package enum Statement: Equatable, Sendable {
         case gre = 47
         case esp = 50
         case ah = 51
+        case icmpv6 = 58
         case sctp = 132
     }
 
+    case family(AddressFamily)
     case transport(Transport)
     /// The destination is in the set; for a set of endpoints, with its port.
     case destination(in: Ruleset.NamedSet)
@@ -122,7 +124,7 @@ package enum Statement: Equatable, Sendable {
     case established
     /// Its connection has had no reply yet.
     case unanswered
-    /// Packets in the other direction of its connection are sent to an IPv4 address in the set.
+    /// Packets in the other direction of its connection are sent to an address in the set.
     case answeredAt(Ruleset.NamedSet, isReply: Bool)
     case untracked
     /// It travels from the initiator of a connection whose destination was rewritten.
@@ -142,12 +144,14 @@ package enum Statement: Equatable, Sendable {
     /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
     case tproxy(AddressFamily, port: Int)
     case masquerade
-    /// Rewrites the source to this IPv4 address.
+    /// Rewrites the source to this address.
     case sourceNAT(IPAddress)
     /// Rewrites the destination to the address of the input interface.
     case redirect
     /// Answers TCP with a reset, and anything else with "port unreachable".
     case reject(Transport)
+    /// Answers with "no route".
+    case rejectAsUnrouted
     case notrack
     case counter
     case accept

@@ -4,6 +4,7 @@ extension Statement {
     /// The expressions that nft(8) would make of it, so that `nft list ruleset` shows it in the usual form.
     var expressions: [NetlinkAttribute] {
         switch self {
+        case .family(let family): [.meta(NFT_META_NFPROTO), .equals([family.code])]
         case .transport(let transport): [.meta(NFT_META_L4PROTO), .equals([transport.rawValue])]
         case .destination(let set): Self.lookup(in: set, isSource: false)
         case .source(let set): Self.lookup(in: set, isSource: true)
@@ -23,7 +24,8 @@ extension Statement {
             [
                 .conntrack(NFT_CT_DIRECTION), .equals([isReply ? 1 : 0]),
                 .expression(
-                    "ct", .init(NFTA_CT_KEY, .network(NFT_CT_DST_IP)), .register(NFTA_CT_DREG),
+                    "ct", .init(NFTA_CT_KEY, .network(set.family == .ipv4 ? NFT_CT_DST_IP : NFT_CT_DST_IP6)),
+                    .register(NFTA_CT_DREG),
                     .init(NFTA_CT_DIRECTION, [isReply ? 0 : 1])),
                 .lookup(set),
             ]
@@ -65,17 +67,13 @@ extension Statement {
                 .immediate(address.bytes),
                 .expression(
                     "nat", .init(NFTA_NAT_TYPE, .network(NFT_NAT_SNAT)),
-                    .init(NFTA_NAT_FAMILY, .network(AddressFamily.ipv4.code)),
+                    .init(NFTA_NAT_FAMILY, .network(AddressFamily(address).code)),
                     .register(NFTA_NAT_REG_ADDR_MIN)),
             ]
         case .redirect: [.expression("redir")]
         case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
-        case .reject:
-            [
-                .expression(
-                    "reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_ICMPX_UNREACH)),
-                    .init(NFTA_REJECT_ICMP_CODE, [UInt8(NFT_REJECT_ICMPX_PORT_UNREACH.rawValue)]))
-            ]
+        case .reject: [.reject(NFT_REJECT_ICMPX_PORT_UNREACH)]
+        case .rejectAsUnrouted: [.reject(NFT_REJECT_ICMPX_NO_ROUTE)]
         case .notrack: [.expression("notrack")]
         case .drop: [.verdict(0)]
         case .accept: [.verdict(1)]
@@ -122,6 +120,12 @@ extension NetlinkAttribute {
 
     fileprivate static func register(_ type: some RawRepresentable<UInt32>, _ register: nft_registers = NFT_REG_1) -> Self {
         .init(type, .network(register))
+    }
+
+    fileprivate static func reject(_ code: nft_reject_inet_code) -> Self {
+        .expression(
+            "reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_ICMPX_UNREACH)),
+            .init(NFTA_REJECT_ICMP_CODE, [UInt8(code.rawValue)]))
     }
 
     fileprivate static func lookup(_ set: Ruleset.NamedSet) -> Self {

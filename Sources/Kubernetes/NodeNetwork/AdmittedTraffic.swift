@@ -16,7 +16,7 @@ package enum AdmittedTraffic {
 
     static var usual: [Ruleset.Rule] {
         let tcp: [Ruleset.Rule] = Self.nodePorts.map { [.transport(.tcp), .destinationPort($0...$0)] }
-        return Self.overlays + tcp + Self.tcpAndUDP(Self.serviceNodePorts) + [[.transport(.icmp)]]
+        return Self.overlays + tcp + Self.tcpAndUDP(Self.serviceNodePorts) + [[.transport(.icmp)], [.transport(.icmpv6)]]
     }
 
     /// For a list of `allow_ports`.

@@ -2,6 +2,7 @@ import Addresses
 import Foundation
 import Identity
 import Settings
+import TunnelWire
 
 /// A machine's place in the node network. It is stored, so that the device has its address at boot, before the kubelet starts.
 package struct NodeAssignment: Sendable, Equatable {
@@ -26,14 +27,30 @@ package struct NodeAssignment: Sendable, Equatable {
     package var usedRanges: [CIDR] = []
     /// On a worker: the CNI's address pools. Not stored.
     package var podRanges: [CIDR] = []
-    /// On a worker: whether the pods have IPv6 addresses too.
+    /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
+    /// By host, its IPv6 InternalIP.
+    package var ipv6Hosts: [IPAddress: IPAddress] = [:]
 
     /// Whether the address is a host's. On a client, that makes the machine an ordinary Node, and the address its InternalIP.
     package var isHost: Bool { self.hosts.contains(self.address) }
 
     package init(address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
         (self.address, self.ranges, self.hosts) = (address, ranges, hosts)
+    }
+
+    /// The same place in IPv6; nil unless the cluster is dual stack, and for a host without an IPv6 InternalIP.
+    ///
+    /// Only a worker's device gets an IPv6 address. flanneld would choose the device of a controller that had one.
+    package var ipv6: NodeAssignment? {
+        let own: IPAddress? = self.isHost ? self.ipv6Hosts[self.internalIP ?? self.address] : self.address.node?.uniqueLocal.ip
+        guard self.isDualStack, let own else { return nil }
+        var ipv6 = NodeAssignment(
+            address: own, ranges: [IPv6Address.workers], hosts: self.hosts.compactMap { self.ipv6Hosts[$0] })
+        ipv6.fallbacks = self.fallbacks.compactMap { self.ipv6Hosts[$0] }
+        (ipv6.clusterPorts, ipv6.opensPodPorts) = (self.clusterPorts, self.opensPodPorts)
+        for (host, address) in self.ipv6Hosts { ipv6.hostPorts[address] = self.hostPorts[host] }
+        return ipv6
     }
 }
 
@@ -51,6 +68,7 @@ package struct NodeAssignmentFile: Sendable {
         var isDualStack: Bool?
         var opensPodPorts: Bool?
         var usedRanges: [String]?
+        var ipv6Hosts: [String: String]?
     }
 
     private let file: VersionedFile<Document>
@@ -77,6 +95,9 @@ package struct NodeAssignmentFile: Sendable {
         assignment.isDualStack = document.isDualStack ?? false
         assignment.opensPodPorts = document.opensPodPorts ?? false
         assignment.usedRanges = document.usedRanges?.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 } ?? []
+        for (host, text) in document.ipv6Hosts ?? [:] {
+            if let host = IPAddress(host), let address = IPAddress(text), address.isIPv6 { assignment.ipv6Hosts[host] = address }
+        }
         return assignment
     }
 
@@ -87,7 +108,8 @@ package struct NodeAssignmentFile: Sendable {
             internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description),
             aliases: assignment.aliases.map(\.description), clusterPorts: assignment.clusterPorts.map(\.description),
             isDualStack: assignment.isDualStack, opensPodPorts: assignment.opensPodPorts,
-            usedRanges: assignment.usedRanges.map(\.description))
+            usedRanges: assignment.usedRanges.map(\.description),
+            ipv6Hosts: Dictionary(uniqueKeysWithValues: assignment.ipv6Hosts.map { ("\($0)", "\($1)") }))
         try self.file.save(document, isIndented: false)
     }
 

@@ -17,8 +17,21 @@ package final class NodeDevice: Sendable {
     /// A plan that the kernel has.
     private struct Applied {
         var plan: NodePlan
+        /// Nil if the cluster has no IPv6, or if there is an `ipv6Problem`.
+        var ipv6: NodePlan?
+        var ipv6Problem: String?
         var ruleset: Ruleset
-        var misrouted: [CIDR: String]
+        var misrouted: [CIDR: String] = [:]
+
+        var rows: [RouteRow] {
+            let failure: RouteRow? = self.ipv6Problem.map {
+                RouteRow(
+                    destination: "\(IPv6Address.workers)", kind: .nodeNetwork, state: .refused,
+                    reason: "only IPv4 is carried here, because \($0)")
+            }
+            return self.plan.rows(misrouted: self.misrouted)
+                + (failure.map { [$0] } ?? self.ipv6?.rows(misrouted: self.misrouted) ?? [])
+        }
     }
 
     private struct State {
@@ -97,7 +110,8 @@ package final class NodeDevice: Sendable {
 
     package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
 
-    package var lanAddresses: [Locator.Local] { self.state.withLock { $0.applied?.plan }?.lanAddresses ?? [] }
+    package var lans: LANs { self.state.withLock { $0.applied?.plan }?.lans ?? LANs() }
+    package var carriesIPv6: Bool { self.state.withLock { $0.applied?.ipv6 != nil } }
     /// Where host-network pods listen, if the cluster opens those ports.
     package var podPorts: [Int] { Set(self.state.withLock { $0.applied?.plan.podPorts }?.map(\.number) ?? []).sorted() }
     /// For `status`; nil until the device is open.
@@ -141,7 +155,7 @@ package final class NodeDevice: Sendable {
             [RouteRow(destination: "nodes", kind: .nodeNetwork, state: isRefused ? .refused : .offline, reason: reason)]
         }
         return switch state.outcome {
-        case .success(let applied)?: applied.plan.rows(misrouted: applied.misrouted) + state.refused.rows
+        case .success(let applied)?: applied.rows + state.refused.rows
         case .failure(let error)?: unavailable("\(error)", isRefused: true)
         case nil: unavailable(state.absence, isRefused: state.isRefused)
         }
@@ -183,7 +197,7 @@ package final class NodeDevice: Sendable {
     /// its rules then stay: the kubelet needs the address, and a controller its fallback route.
     /// - Parameters:
     ///   - consumers: get the packets that the device sends.
-    ///   - onChange: called when `isUp`, `problem`, `podPorts` or the machine's addresses have changed.
+    ///   - onChange: called when `isUp`, `problem`, `podPorts`, `carriesIPv6` or the machine's addresses have changed.
     package func start(
         consumers: [PacketDevice.Consumer], onChange: @escaping @Sendable () -> Void
     ) async -> Task<Void, Never> {
@@ -243,8 +257,8 @@ package final class NodeDevice: Sendable {
             self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
         }
         let plans: (old: NodePlan?, new: NodePlan?) = (before.applied?.plan, after.applied?.plan)
-        if isNews || plans.new?.ownIPv4Addresses != plans.old?.ownIPv4Addresses || plans.new?.uplinks != plans.old?.uplinks
-            || plans.new?.podPorts != plans.old?.podPorts
+        if isNews || plans.new?.ownAddresses != plans.old?.ownAddresses || plans.new?.uplinks != plans.old?.uplinks
+            || plans.new?.podPorts != plans.old?.podPorts || (after.applied?.ipv6 == nil) != (before.applied?.ipv6 == nil)
         {
             onChange()
         }
@@ -268,7 +282,7 @@ package final class NodeDevice: Sendable {
         // The kernel announces no new listener. Without its modules for ss(8), no port is opened.
         let sockets: [BoundSocket] = assignment.opensPodPorts ? (try? BoundSocket.all()) ?? [] : []
         let podPorts: [TransportPort] = PodPorts.select(
-            from: sockets, at: Set([assignment.address, assignment.internalIP].compactMap(\.self)),
+            from: sockets, at: Set([assignment.address, assignment.internalIP, assignment.ipv6?.address].compactMap(\.self)),
             pods: progress.cgroups.pods(among: Set(sockets.map(\.cgroup))))
         if let earlier, earlier.plan.podPorts == podPorts, let enforced = progress.enforced, generation != nil,
             enforced == (assignment, side, generation)
@@ -283,17 +297,29 @@ package final class NodeDevice: Sendable {
         if index == nil || plan.isOrdinaryNode, let problem = plan.problem { throw KernelError(problem) }
         (plan.ownPorts, plan.podPorts) = (self.settings.allowedPorts, podPorts)
         try NodeKernel.survey(for: &plan, device: index)
-        let ruleset = NodeRules(plan: plan).ruleset
-        try progress.kernel.enforce(ruleset)
+        var ipv6: NodePlan? = plan.ipv6
+        // It fails on a kernel without IPv6, which the device then tells.
+        if var surveyed = ipv6, (try? NodeKernel.survey(for: &surveyed, device: index)) != nil { ipv6 = surveyed }
+        var applied = Applied(plan: plan, ruleset: NodeRules(plan: plan, ipv6: ipv6).ruleset)
+        try progress.kernel.enforce(applied.ruleset)
         if index == nil || index != progress.attached { opened = try TUN.open(name) }
         guard let interface = try Interface.named(name) else { throw KernelError("another program has deleted \(name)") }
         progress.attached = interface.index
         let addresses = host.addresses.filter { $0.interface == index && $0.subnet == CIDR($0.address) }.map(\.address)
         try NodeKernel.enforce(plan, on: interface, addresses: addresses)
+        applied.ipv6Problem = NodeKernel.enforce(ipv6: ipv6, on: interface, addresses: addresses, NodePlan.tables(self.intercept))
+        if assignment.isDualStack, ipv6 == nil {
+            applied.ipv6Problem = "this machine's Node has no IPv6 InternalIP; start its kubelet with both addresses in --node-ip"
+        }
+        applied.ipv6 = applied.ipv6Problem == nil ? ipv6 : nil
         progress.enforced = (assignment, side, generation)
-        let own: [NodeAddress] = [assignment.address, plan.source].compactMap(\.ipv4)
+        let own: [PacketAddress] = [assignment.address, plan.source, applied.ipv6?.source].compactMap {
+            $0.map(PacketAddress.init)
+        }
         self.packets.set(OverlayEndpoints(addresses: own, ports: AdmittedTraffic.overlayPorts))
-        let misrouted = plan.misrouted(device: interface.index) { try? Route.lookUp($0, $1) }
-        return Applied(plan: plan, ruleset: ruleset, misrouted: misrouted)
+        for case let plan? in [plan, applied.ipv6] {
+            applied.misrouted.merge(plan.misrouted(device: interface.index) { try? Route.lookUp($0, $1) }) { $1 }
+        }
+        return applied
     }
 }

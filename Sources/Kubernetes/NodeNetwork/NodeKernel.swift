@@ -22,28 +22,61 @@ package struct NodeKernel: Sendable {
     static func enforce(_ plan: NodePlan, on interface: Interface, addresses: [IPAddress]) throws(KernelError) {
         // Replies can come by another path than their requests. Without a fallback, packets must not leak to the default route.
         try interface.bringUp(with: [.reversePathFilter: 2, .ignoreRoutesWithLinkDown: plan.fallback == nil ? 0 : 1])
-        let wanted: IPAddress? = plan.deviceAddress
-        for stale in addresses where stale != wanted && stale != plan.uniqueLocalAddress {
+        try Self.route(plan, through: interface, addresses: addresses)
+    }
+
+    /// Returns why IPv6 does not work, which must not keep IPv4 from working.
+    /// - Parameter plan: nil removes what there is.
+    static func enforce(
+        ipv6 plan: NodePlan?, on interface: Interface, addresses: [IPAddress], _ tables: ClosedRange<UInt32>
+    ) -> String? {
+        var problem: String?
+        if let plan, !interface.hasIPv6 {
+            problem =
+                "IPv6 is disabled on \(plan.side == .server ? "this controller" : "this machine"); see the sysctl disable_ipv6"
+        } else if let plan {
+            do {
+                try Self.route(plan, through: interface, addresses: addresses)
+                return nil
+            } catch {
+                return "\(error)"
+            }
+        }
+        try? Self.removeRouting(.ipv6, tables)
+        for stale in addresses where stale.isIPv6 { try? interface.change(RTM_DELADDR, stale) }
+        return problem
+    }
+
+    private static func route(_ plan: NodePlan, through interface: Interface, addresses: [IPAddress]) throws(KernelError) {
+        let (wanted, tables): (IPAddress?, ClosedRange<UInt32>) = (plan.deviceAddress, NodePlan.tables(plan.intercept))
+        for stale in addresses where stale != wanted && AddressFamily(stale) == plan.family {
             try interface.change(RTM_DELADDR, stale)
         }
         if let wanted, !addresses.contains(wanted) { try interface.change(RTM_NEWADDR, wanted) }
-        // It fails where IPv6 is disabled, and IPv4 works without it.
-        if let address = plan.uniqueLocalAddress, !addresses.contains(address) { try? interface.change(RTM_NEWADDR, address) }
         // The exemptions of the links come before the routes that would capture them.
-        try Self.set(plan.rules, then: plan.finalRules, NodePlan.tables(plan.intercept))
-        try Self.set(plan.routes(through: interface.index), NodePlan.tables(plan.intercept))
+        let (first, last): ([RoutingRule], [RoutingRule]) = plan.routingRules
+        try Self.set(first, then: last, plan.family, tables)
+        // Before Linux 5.3 it fails, and IPv6 has no fallback.
+        let hasNextHop: Bool =
+            plan.family == .ipv6 && plan.fallback != nil && (try? interface.addNextHop(id: NodePlan.nextHop)) != nil
+        try Self.set(plan.routes(through: interface.index, nextHop: hasNextHop ? NodePlan.nextHop : nil), plan.family, tables)
+    }
+
+    private static func removeRouting(_ family: AddressFamily, _ tables: ClosedRange<UInt32>) throws(KernelError) {
+        try Self.set([Route](), family, tables)
+        try Self.set([RoutingRule](), family, tables)
     }
 
     /// Adds what the plan needs to know of this machine's interfaces, rules and routes.
     static func survey(for plan: inout NodePlan, device: UInt32?) throws(KernelError) {
         for interface in try Interface.all() { plan.interfaceNames[interface.index] = interface.name }
-        let rules: [RoutingRule] = try RoutingRule.all(.ipv4)
+        let rules: [RoutingRule] = try RoutingRule.all(plan.family)
         plan.priorities = RulePriorities(among: rules, table: UInt32(plan.intercept.routeTable))
         for rule in rules.filter({ !$0.isProtected && !$0.isInverted && $0.mask == 0 && $0.source != nil }).prefix(
             Self.sourceRuleLimit)
         {
             guard let table = rule.table, table != Route.mainTable, let source = rule.source else { continue }
-            if plan.leadsToNodes(try Route.all(in: table, .ipv4)), !plan.overlaySources.contains(source) {
+            if plan.leadsToNodes(try Route.all(in: table, plan.family)), !plan.overlaySources.contains(source) {
                 plan.overlaySources.append(source)
             }
         }
@@ -75,19 +108,20 @@ package struct NodeKernel: Sendable {
             RulePriorities.isOwn($0, tables: 256 ... .max) && $0.table != nil && $0.destination != nil
         }
         let tables: ClosedRange<UInt32> = rule?.table.map { ($0 - 1)...$0 } ?? NodePlan.tables(InterceptSettings())
-        try Self.set([Route](), tables)
-        try Self.set([RoutingRule](), tables)
+        try Self.removeRouting(.ipv4, tables)
+        // It fails on a kernel without IPv6.
+        try? Self.removeRouting(.ipv6, tables)
         try Nftables.remove(table: NodeRules.table)
         file?.remove()
     }
 
     /// - Parameter last: further rules of one priority, which must follow all others of it.
     private static func set(
-        _ first: [RoutingRule], then last: [RoutingRule] = [], _ tables: ClosedRange<UInt32>
+        _ first: [RoutingRule], then last: [RoutingRule] = [], _ family: AddressFamily, _ tables: ClosedRange<UInt32>
     ) throws(KernelError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         // At the usual priority, also those for an earlier route_table.
-        let found = try RoutingRule.all(.ipv4).filter {
+        let found = try RoutingRule.all(family).filter {
             RulePriorities.isOwn($0, tables: tables) || $0.isProtected && $0.priority == RulePriorities().lookups
         }
         var present = Set(found)
@@ -113,18 +147,26 @@ package struct NodeKernel: Sendable {
         }
     }
 
-    private static func set(_ wanted: [Route], _ tables: ClosedRange<UInt32>) throws(KernelError) {
+    private static func set(_ wanted: [Route], _ family: AddressFamily, _ tables: ClosedRange<UInt32>) throws(KernelError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         var found = Set<Route>()
         for table in [Route.mainTable] + Array(tables) {
-            found.formUnion(try Route.all(in: table, .ipv4) { [NodePlan.metric, NodePlan.fallbackMetric].contains($0.metric) })
+            for var route in try Route.all(
+                in: table, family, where: { [NodePlan.metric, NodePlan.fallbackMetric].contains($0.metric) })
+            {
+                // The kernel adds what the nexthop object has.
+                if route.nextHop != nil { (route.interface, route.gateways) = (nil, []) }
+                found.insert(route)
+            }
         }
         for route in wanted where !found.contains(route) {
             try socket.change(
                 route.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE), to: "add a route to \(route.destination)")
         }
-        // One that was replaced no longer matches.
-        for route in found.subtracting(wanted) {
+        // One that was replaced is gone, and in IPv6 its deletion could match the new one.
+        for route in found.subtracting(wanted)
+        where !wanted.contains(where: { ($0.destination, $0.table, $0.metric) == (route.destination, route.table, route.metric) })
+        {
             try socket.change(route.message(RTM_DELROUTE), to: "remove a route", unless: ESRCH, ENODEV, EINVAL)
         }
     }

@@ -10,18 +10,29 @@ extension NodePlan {
     ]
 
     /// Where other machines of this one's LANs can reach it. Those of a LAN with a router come first.
-    var lanAddresses: [Locator.Local] {
+    var lans: LANs {
         let uplinks: [UInt32] = self.uplinks
-        let usable: [HostNetworks.Address] = self.host.addresses.filter { own in
-            guard !own.address.isIPv6, own.address.isRoutable, own.subnet.length < 32 else { return false }
+        let usable: [HostNetworks.Address] = self.ownAddresses.filter { own in
             let name: String = self.interfaceNames[own.interface] ?? ""
             return uplinks.contains(own.interface) || !Self.virtualPrefixes.contains(where: name.hasPrefix)
         }
-        func rank(_ own: HostNetworks.Address) -> (Int, UInt32) {
-            (uplinks.contains(own.interface) ? 0 : 1, own.address.ipv4 ?? 0)
+        func rank(_ own: HostNetworks.Address) -> [UInt8] { [uplinks.contains(own.interface) ? 0 : 1] + own.address.bytes }
+        var lans = LANs()
+        for own in usable.sorted(by: { rank($0).lexicographicallyPrecedes(rank($1)) }) {
+            if let number = own.address.ipv4, own.subnet.length < 32 {
+                lans.ipv4.append(Locator.Local(address: number, prefixLength: UInt8(own.subnet.length)))
+            } else if own.address.isIPv6, own.isStable {
+                lans.ipv6.append(own)
+            }
         }
-        return usable.sorted { rank($0) < rank($1) }.map {
-            Locator.Local(address: $0.address.ipv4 ?? 0, prefixLength: UInt8($0.subnet.length))
-        }
+        return lans
     }
+}
+
+/// A machine's addresses for direct links.
+package struct LANs: Equatable, Sendable {
+    package var ipv4: [Locator.Local] = []
+    package var ipv6: [HostNetworks.Address] = []
+
+    package init() {}
 }

@@ -7,6 +7,8 @@ extension NodePlan {
     /// They tell this daemon's routes in the main table from other programs'.
     static let metric: UInt32 = 17_000
     static let fallbackMetric: UInt32 = 17_001
+    /// IPv6 ignores a route without a carrier only by a sysctl that netlink cannot set. A nexthop object has the same effect.
+    static let nextHop: UInt32 = 0x6774_0000
     static let dnsPort: Int = 53
     /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
     static let kubeProxyMark: UInt32 = 0x4000
@@ -23,7 +25,8 @@ extension NodePlan {
     var mark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
 
     /// The ranges are in the main table too, where routing daemons and operators look for them.
-    func routes(through interface: UInt32) -> [Route] {
+    /// - Parameter nextHop: for the routes that a fallback is to replace.
+    func routes(through interface: UInt32, nextHop: UInt32? = nil) -> [Route] {
         let ranges = self.ranges
         let source = self.source
         func routes(to destinations: [CIDR], in table: UInt32) -> [Route] {
@@ -31,18 +34,30 @@ extension NodePlan {
         }
         var all = routes(to: ranges, in: Route.mainTable) + routes(to: ranges, in: self.fullTable)
         if let (gateway, lan) = self.fallback {
-            all += all.map {
-                Route(
-                    destination: $0.destination, table: $0.table, metric: Self.fallbackMetric, interface: lan,
-                    gateways: [gateway],
-                    source: source)
+            for index in all.indices {
+                var fallback: Route = all[index]
+                (fallback.metric, fallback.interface, fallback.gateways) = (Self.fallbackMetric, lan, [gateway])
+                all.append(fallback)
+                if let nextHop { (all[index].nextHop, all[index].interface) = (nextHop, nil) }
             }
         }
+        if self.hasDefaultRoute { all += routes(to: [self.family.everything], in: Route.mainTable) }
         all += routes(to: self.routedHosts.map { CIDR($0) }, in: self.fullTable)
         return all + routes(to: self.tunnelledHosts.map { CIDR($0) }, in: self.tunnelledTable)
     }
 
-    /// In the order in which they are safe to add.
+    /// `first` is in the order in which they are safe to add. `last` has one priority, and must follow all others of it, in order.
+    var routingRules: (first: [RoutingRule], last: [RoutingRule]) {
+        func ofFamily(_ rules: [RoutingRule]) -> [RoutingRule] {
+            rules.map { original in
+                var rule: RoutingRule = original
+                rule.family = self.family
+                return rule
+            }
+        }
+        return (ofFamily(self.rules), ofFamily((self.family == .ipv6 ? self.sourcelessRules : []) + self.finalRules))
+    }
+
     var rules: [RoutingRule] {
         let skip = RoutingRule.Action.goto(self.priorities.end)
         var rules: [RoutingRule] = [
@@ -53,10 +68,10 @@ extension NodePlan {
         rules += self.overlaySources.map { RoutingRule(priority: self.priorities.exemptions, action: skip, source: $0) }
         if case .worker(let ports, _) = self.side, self.isRemote {
             // The links must not enter the device that they carry, and neither must the DNS queries that they wait for.
-            rules += ports.union([Self.dnsPort]).sorted().compactMap { Self.selector($0...$0) }.map {
+            rules += Self.selectors(ports.union([Self.dnsPort]).map { $0...$0 }).map {
                 RoutingRule(priority: self.priorities.exemptions, action: skip, destinationPorts: $0)
             }
-            rules += self.hostRules + self.datagramRules
+            rules += (self.family == .ipv4 ? self.sourcelessRules : []) + self.hostRules
         }
         // A VPN's table would hide the main one.
         return rules
@@ -65,8 +80,6 @@ extension NodePlan {
             }
     }
 
-    /// They follow all other lookups, in this order.
-    ///
     /// Cilium's eBPF asks the routing rules where a pod's packet goes, and bypasses the marks of `NodeRules`. Its question has
     /// no protocol, which a real packet always has, or else it has the port.
     var finalRules: [RoutingRule] {
@@ -75,8 +88,11 @@ extension NodePlan {
         let ports: [RoutingRule] = AdmittedTraffic.nodePorts.map {
             RoutingRule(priority: priority, action: self.lookUpAll, transport: .tcp, destinationPorts: $0...$0)
         }
-        let transports: [Statement.Transport] = [.tcp, .udp, .icmp, .gre, .esp, .ah, .sctp]
-        return [RoutingRule(priority: priority, action: skip, isForOwnPackets: true)] + ports
+        let transports: [Statement.Transport] = [.tcp, .udp, self.family == .ipv4 ? .icmp : .icmpv6, .gre, .esp, .ah, .sctp]
+        // In IPv6, `sourcelessRules` have passed over those with a source.
+        let own: [RoutingRule] =
+            self.family == .ipv4 ? [RoutingRule(priority: priority, action: skip, isForOwnPackets: true)] : []
+        return own + ports
             + transports.map { RoutingRule(priority: priority, action: skip, transport: $0) }
             + [RoutingRule(priority: priority, action: self.lookUpAll, isForOwnPackets: true, isInverted: true)]
     }
@@ -87,24 +103,40 @@ extension NodePlan {
         !routes.contains { $0.destination.length <= 1 }
             && routes.contains { route in
                 let address: IPAddress = route.destination.network
-                return route.destination.length == 32
+                return route.destination == CIDR(address)
                     && (self.isInRanges(address) || self.isRemote && self.assignment.hosts.contains(address))
             }
     }
 
     private var lookUpAll: RoutingRule.Action { .lookUp(table: self.fullTable) }
 
-    /// They apply to whatever has no source yet, is forwarded, has the node address, or is marked. So the replies of a connection
-    /// that came in over the host's own network go back the same way, and ARP and `rp_filter` see nothing unusual.
+    /// The hosts' tables apply to whatever is forwarded, has the node address, is marked, or has no source yet. So the replies of a
+    /// connection that came in over the host's own network go back the same way, and ARP and `rp_filter` see nothing unusual.
     private var hostRules: [RoutingRule] {
         let priority = self.priorities.lookups
-        let tunnelled = RoutingRule.Action.lookUp(table: self.tunnelledTable)
-        return [
-            RoutingRule(priority: priority, action: tunnelled, source: CIDR(.any)),
-            RoutingRule(priority: priority, action: tunnelled, isForOwnPackets: true, isInverted: true),
+        let forwarded = RoutingRule(
+            priority: priority, action: .lookUp(table: self.tunnelledTable), isForOwnPackets: true, isInverted: true)
+        // In IPv6, `sourcelessRules` include that.
+        return (self.family == .ipv4 ? [forwarded] : []) + [
             RoutingRule(priority: priority, action: self.lookUpAll, source: CIDR(self.assignment.address)),
             RoutingRule(priority: priority, action: self.lookUpAll, mark: self.mark, mask: ~Self.kubeProxyMark),
         ]
+    }
+
+    /// For what has no source yet. IPv6 has no selector for that, so there this machine's packets with a source skip these rules.
+    ///
+    /// No rule may have only some of an earlier one's selectors, and the same action: deleting it would delete the other.
+    private var sourcelessRules: [RoutingRule] {
+        guard self.isRemote else { return [] }
+        let priority: UInt32 = self.priorities.lookups
+        var rules = [RoutingRule(priority: priority, action: .lookUp(table: self.tunnelledTable))] + self.datagramRules
+        guard self.family == .ipv6 else {
+            for index in rules.indices { rules[index].source = CIDR(.any) }
+            return rules
+        }
+        return ["::/1", "8000::/1"].map {
+            RoutingRule(priority: priority, action: .goto(self.priorities.end), source: CIDR($0), isForOwnPackets: true)
+        } + rules
     }
 
     /// A mark comes too late to choose the source. That matters for an overlay, which may bypass conntrack and so is not
@@ -113,21 +145,21 @@ extension NodePlan {
         let priority = self.priorities.lookups
         func udp(from sourcePorts: ClosedRange<Int>? = nil, to destinationPorts: ClosedRange<Int>? = nil) -> RoutingRule {
             RoutingRule(
-                priority: priority, action: self.lookUpAll, source: CIDR(.any), transport: .udp, sourcePorts: sourcePorts,
+                priority: priority, action: self.lookUpAll, transport: .udp, sourcePorts: sourcePorts,
                 destinationPorts: destinationPorts)
         }
         let sent = AdmittedTraffic.overlayPorts.map { $0...$0 } + self.assignment.clusterPorts.map { $0.first...$0.last }
         let served: [ClosedRange<Int>] =
             [AdmittedTraffic.serviceNodePorts] + self.allowedPorts.map { $0.first...$0.last }
             + self.podPorts.filter { $0.transport == .udp }.map { $0.number...$0.number }
-        return [RoutingRule(priority: priority, action: self.lookUpAll, source: CIDR(.any), transport: .ipip)]
-            + Set(sent.compactMap(Self.selector)).map { udp(to: $0) }
-            + Set(served.compactMap(Self.selector)).map { udp(from: $0) }
+        return [RoutingRule(priority: priority, action: self.lookUpAll, transport: .ipip)]
+            + Self.selectors(sent).map { udp(to: $0) } + Self.selectors(served).map { udp(from: $0) }
     }
 
-    /// The kernel refuses a rule that names port 65535.
-    private static func selector(_ ports: ClosedRange<Int>) -> ClosedRange<Int>? {
-        ports.lowerBound < 65_535 ? ports.clamped(to: 1...65_534) : nil
+    /// Each once, and sorted. The kernel refuses a rule that names port 65535.
+    private static func selectors(_ ports: [ClosedRange<Int>]) -> [ClosedRange<Int>] {
+        Set(ports.filter { $0.lowerBound < 65_535 }.map { $0.clamped(to: 1...65_534) })
+            .sorted { ($0.lowerBound, $0.upperBound) < ($1.lowerBound, $1.upperBound) }
     }
 
     /// Asks the kernel where it really sends an overlay's packets, which other programs' rules can change.

@@ -14,7 +14,7 @@ extension NodePlan {
             }
             rows += range.subtracting(routed).map { Self.row($0, via: nil, .refused, self.reason(forExcluding: $0)) }
         }
-        rows += self.podPorts.map { Self.row($0, via: "host-network pod", .ok, nil) }
+        if self.family == .ipv4 { rows += self.podPorts.map { Self.row($0, via: "host-network pod", .ok, nil) } }
         guard self.isRemote else { return rows }
         return rows + self.assignment.hosts.filter { !self.isInRanges($0) }.map { self.row(of: $0, failure: misrouted[CIDR($0)]) }
     }
@@ -54,7 +54,8 @@ extension NodePlan {
 
     private var lackOfFallback: String? {
         guard self.side == .server, self.fallback == nil, !self.assignment.fallbacks.isEmpty else { return nil }
-        return "no other controller is on this machine's subnet, so it reaches no worker while its server is down"
+        return "no other controller is on this machine's subnet, so it reaches no worker "
+            + "\(self.family == .ipv6 ? "by IPv6 " : "")while its server is down"
     }
 
     private var overlapWithPods: String? {

@@ -2,7 +2,7 @@ import Addresses
 import Netlink
 import Settings
 
-/// Decides what one machine of the node network reaches through its device. Pure.
+/// Decides what one machine of the node network reaches through its device, in one address family. Pure.
 package struct NodePlan: Sendable {
     package enum Side: Sendable, Equatable {
         case server
@@ -10,9 +10,9 @@ package struct NodePlan: Sendable {
         case worker(linkPorts: Set<Int>, linkAddresses: Set<IPAddress> = [])
     }
 
-    let assignment: NodeAssignment
+    private(set) var assignment: NodeAssignment
     /// Behind a proxy with fake IPs, `assignment` has only the part of these that is in use.
-    let wholeRanges: [CIDR]
+    private(set) var wholeRanges: [CIDR]
     let side: Side
     let intercept: InterceptSettings
     /// The device itself is not among them.
@@ -30,8 +30,6 @@ package struct NodePlan: Sendable {
 
     /// Where proxies such as sing-box and Clash take their fake IPs from by default.
     private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
-    /// The prefix of the device's unique local address, chosen at random (RFC 4193).
-    private static let uniqueLocalPrefix: [UInt8] = [0xFD, 0x6B, 0x3E, 0x91, 0xC4, 0x27, 0, 0, 0, 0, 0, 0]
 
     package init(_ assignment: NodeAssignment, side: Side, intercept: InterceptSettings, host: HostNetworks) {
         var routed: NodeAssignment = assignment
@@ -43,6 +41,16 @@ package struct NodePlan: Sendable {
         }
         (self.assignment, self.side, self.intercept, self.host) = (routed, side, intercept, host)
         self.wholeRanges = assignment.ranges
+    }
+
+    var family: AddressFamily { AddressFamily(self.assignment.address) }
+
+    /// The plan for IPv6 beside this one; nil if the machine has no address for that.
+    var ipv6: NodePlan? {
+        guard let assignment = self.assignment.ipv6 else { return nil }
+        var plan: NodePlan = self
+        (plan.assignment, plan.wholeRanges, plan.overlaySources, plan.ownRoutes) = (assignment, assignment.ranges, [], [:])
+        return plan
     }
 
     /// A Node beside the controllers. Its device leads only to the workers.
@@ -70,14 +78,13 @@ package struct NodePlan: Sendable {
     /// Flannel and Calico look for the interface that has the InternalIP, and must go on finding an ordinary Node's own. Cilium
     /// instead ignores a device without an address, and would neither masquerade on it nor serve NodePorts.
     var deviceAddress: IPAddress? {
-        self.isOrdinaryNode && !self.interfaceNames.values.contains("cilium_host") ? nil : self.assignment.address
+        guard self.family == .ipv4 else { return self.isRemote ? self.assignment.address : nil }
+        return self.isOrdinaryNode && !self.interfaceNames.values.contains("cilium_host") ? nil : self.assignment.address
     }
 
-    /// In a dual-stack cluster, flanneld exits unless its interface has an IPv6 address. No packet is carried for it.
-    var uniqueLocalAddress: IPAddress? {
-        self.assignment.isDualStack && !self.isOrdinaryNode
-            ? IPAddress(packed: Self.uniqueLocalPrefix + self.assignment.address.bytes) : nil
-    }
+    /// Whether the device has the default route of this family. A program's connection to a Service needs some route before
+    /// kube-proxy can rewrite its destination. `NodeRules` refuses whatever else takes it.
+    var hasDefaultRoute: Bool { self.isRemote && !self.host.routedFamilies.contains(self.family) }
 
     var linkAddresses: Set<IPAddress> { if case .worker(_, let addresses) = self.side { addresses } else { [] } }
 
@@ -103,16 +110,18 @@ package struct NodePlan: Sendable {
     ///
     /// A default route is taken to lead to a private address only if the links themselves go to a host.
     var tunnelledHosts: [IPAddress] {
-        let dialsHost = !self.linkAddresses.isDisjoint(with: self.assignment.hosts.filter(\.isPrivate))
+        let privateHosts = Set(self.assignment.hosts.filter { $0.isPrivate || $0.isUniqueLocal })
+        let dialsHost: Bool = !self.linkAddresses.isDisjoint(with: privateHosts)
         return self.routedHosts.filter { host in
             guard let length = self.ownRoutes[host] else { return true }
-            return length <= 1 && host.isPrivate && !dialsHost
+            return length <= 1 && privateHosts.contains(host) && !dialsHost
         }
     }
 
     func isInRanges(_ address: IPAddress) -> Bool { self.assignment.ranges.contains { $0.contains(address) } }
 
-    var ownIPv4Addresses: Set<UInt32> { Set(self.host.addresses.compactMap(\.address.ipv4)) }
+    /// Without the link-local ones, of which each pod's interface has one.
+    var ownAddresses: Set<HostNetworks.Address> { self.host.addresses.filter(\.address.isRoutable) }
 
     func isOwnAddress(_ address: IPAddress) -> Bool { self.host.addresses.contains { $0.address == address } }
 
@@ -124,8 +133,8 @@ package struct NodePlan: Sendable {
 
     /// The interfaces that lead to a router, and so to other machines rather than to pods.
     var uplinks: [UInt32] {
-        let routers = self.host.gateways.subtracting(self.host.addresses.map(\.address))
-        return Set(routers.compactMap(self.interface(onLinkWith:))).sorted()
+        let routers = self.host.gateways.subtracting(self.host.addresses.map(\.address)).filter { !$0.isIPv6 || $0.isRoutable }
+        return self.host.ipv6Uplinks.union(routers.compactMap(self.interface(onLinkWith:))).sorted()
     }
 
     /// The controller that carries the packets of a server or an ordinary Node while its device has no carrier.

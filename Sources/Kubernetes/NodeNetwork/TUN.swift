@@ -6,7 +6,7 @@ import TunnelPackets
 package enum TUN {
     package static let path = "/dev/net/tun"
     /// The reader takes over TCP's segmentation and checksums.
-    private static let basicOffloads: CInt = TUN_F_CSUM | TUN_F_TSO4
+    private static let basicOffloads: CInt = TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6
     /// TUN_F_UDP_TUNNEL_GSO and TUN_F_UDP_TUNNEL_GSO_CSUM, which the headers before Linux 6.17 lack.
     private static let overlayOffloads: CInt = 0x080 | 0x100
 

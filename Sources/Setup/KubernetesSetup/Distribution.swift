@@ -41,7 +41,7 @@ enum Distribution: String, CaseIterable {
     }
 
     /// How to make a worker a Node.
-    static func agentCommands(name: String, address: IPAddress, apiserver: HostPort?) -> String {
+    static func agentCommands(name: String, address: NodeIP, apiserver: HostPort?) -> String {
         let host: String = apiserver.map { "\($0.host)" } ?? "CONTROLLER"
         return """
             Its node address is \(address), which its kubelet must use. kubeadm is not installed here. Install it, repeat this

@@ -8,31 +8,29 @@ import TunnelWire
 struct DatagramRun {
     /// The headers of a datagram that can be part of a run.
     private struct Headers {
-        var ip: IPv4Header
+        var ip: IPHeader
         var udp: UDPHeader
 
         /// The kernel computes new UDP checksums, so one that is already complete would no longer reveal damage.
         init?(_ offload: OffloadHeader, _ bytes: UnsafeRawBufferPointer) {
-            guard offload.segmentation == .none, let ip = IPv4Header(bytes), ip.transport == .udp, !ip.isFragment,
-                let udp = UDPHeader(bytes, at: IPv4Header.length), udp.totalLength == ip.payloadLength,
+            guard offload.segmentation == .none, let ip = IPHeader(bytes), ip.carries(.udp), ip.isPlain,
+                let udp = UDPHeader(bytes, at: ip.headerLength), udp.totalLength == ip.payloadLength,
                 udp.totalLength > UDPHeader.length, offload.needsChecksum || udp.checksum == 0
             else { return nil }
             self.ip = ip
             self.udp = udp
         }
 
+        var dataOffset: Int { self.ip.headerLength + UDPHeader.length }
         var dataLength: Int { self.udp.totalLength - UDPHeader.length }
 
         /// Whether they differ only in what the kernel sets for each segment.
         func continues(_ first: Headers) -> Bool {
-            var ip: IPv4Header = self.ip
-            (ip.totalLength, ip.identification) = (first.ip.totalLength, first.ip.identification)
-            return ip == first.ip && self.udp.sourcePort == first.udp.sourcePort
+            self.ip.matches(first.ip) && self.udp.sourcePort == first.udp.sourcePort
                 && self.udp.destinationPort == first.udp.destinationPort && self.dataLength <= first.dataLength
         }
     }
 
-    private static let dataOffset: Int = IPv4Header.length + UDPHeader.length
     /// UDP_MAX_SEGMENTS of the oldest such kernel.
     private static let mostDatagrams: Int = 64
 
@@ -63,32 +61,32 @@ struct DatagramRun {
     /// Calls `body` with one IP packet that has the first datagram's headers, and the data of all.
     func withJoined<Result>(_ body: (OffloadHeader, _ ip: UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: self.length, alignment: 2) { joined in
-            var end: Int = Self.dataOffset
+            var end: Int = self.first.dataOffset
             for packet in self.packets {
                 packet.withParts { offload, ip in
-                    let data = UnsafeRawBufferPointer(rebasing: ip[Self.dataOffset...])
+                    let data = UnsafeRawBufferPointer(rebasing: ip[self.first.dataOffset...])
                     UnsafeMutableRawBufferPointer(rebasing: joined[end...]).copyMemory(from: data)
                     end += data.count
-                    Self.finishInnerChecksum(offload, of: ip, in: .init(rebasing: joined[(end - ip.count)..<end]))
+                    self.finishInnerChecksum(offload, of: ip, in: .init(rebasing: joined[(end - ip.count)..<end]))
                 }
             }
-            var (ip, udp): (IPv4Header, UDPHeader) = (self.first.ip, self.first.udp)
-            ip.totalLength = self.length
+            let ip: IPHeader = self.first.ip.resized(to: self.length)
+            var udp: UDPHeader = self.first.udp
             ip.write(to: joined)
             (udp.totalLength, udp.checksum) = (ip.payloadLength, ip.pseudoHeader.partial)
-            udp.write(to: joined, at: IPv4Header.length)
+            udp.write(to: joined, at: ip.headerLength)
             var offload = OffloadHeader(
-                .udp, size: self.first.dataLength, checksumStart: IPv4Header.length, checksumOffset: UDPHeader.checksumOffset)
-            offload.headerLength = Self.dataOffset
+                .udp, size: self.first.dataLength, checksumStart: ip.headerLength, checksumOffset: UDPHeader.checksumOffset)
+            offload.headerLength = self.first.dataOffset
             return body(offload, UnsafeRawBufferPointer(joined))
         }
     }
 
     /// Only one checksum can be pending, and that will be UDP's.
-    private static func finishInnerChecksum(
+    private func finishInnerChecksum(
         _ offload: OffloadHeader, of ip: UnsafeRawBufferPointer, in copy: UnsafeMutableRawBufferPointer
     ) {
-        guard offload.needsChecksum, offload.checksumStart >= Self.dataOffset else { return }
+        guard offload.needsChecksum, offload.checksumStart >= self.first.dataOffset else { return }
         let checksum: UInt16 = InternetChecksum(.init(rebasing: ip[offload.checksumStart...])).completeNonzero
         copy.storeBytes(of: checksum.bigEndian, toByteOffset: offload.checksumStart + offload.checksumOffset, as: UInt16.self)
     }

@@ -39,7 +39,7 @@ extension DeviceWriter {
         let (inner, size): (Int, Int) = (Self.probeInnerOffset, Limits.smallestSegment)
         let tcp: Int = inner + IPv4Header.length
         let length: Int = tcp + TCPHeader.length + 2 * size
-        var offload = OffloadHeader(.overlay, size: size, checksumStart: tcp, checksumOffset: TCPHeader.checksumOffset)
+        var offload = OffloadHeader(.overlay(), size: size, checksumStart: tcp, checksumOffset: TCPHeader.checksumOffset)
         offload.headerLength = inner
         var outer = IPv4Header(.udp, from: Self.probeSource, to: Self.probeDestination, totalLength: length)
         outer.timeToLive = 1
@@ -48,7 +48,7 @@ extension DeviceWriter {
             let ip = UnsafeMutableRawBufferPointer(rebasing: bytes[OffloadHeader.length...])
             offload.write(to: bytes)
             outer.write(to: ip)
-            UDPHeader(from: Self.probePort, to: Self.probePort, totalLength: outer.payloadLength)
+            UDPHeader(from: Self.probePort, to: Self.probePort, totalLength: length - IPv4Header.length)
                 .write(to: ip, at: IPv4Header.length)
             IPv4Header(.tcp, from: outer.source, to: outer.destination, totalLength: length - inner).write(to: ip, at: inner)
             TCPHeader().write(to: ip, at: tcp)

@@ -3,9 +3,11 @@ import TunnelWire
 
 /// Writes packets to a TUN device, in the largest pieces that its kernel takes.
 package struct DeviceWriter: Sendable {
-    /// Linux 6.17 to 7.3 refuse an overlay's segments unless the outer UDP header is at offset 34 or later, as it is behind an
-    /// Ethernet header (`virtio_net_hdr_tnl_to_skb`). IP options, which come in fours, move it there.
+    /// Linux 6.17 to 7.3 refuse an overlay's segments unless the outer UDP header is as far in as it would be behind an Ethernet
+    /// header (`virtio_net_hdr_tnl_to_skb`). IPv4 options or IPv6 destination options move it there.
     private static let padding: Int = 16
+    /// An option for experiments, which a receiver skips (RFC 4727). Linux refuses this much of the option PadN.
+    private static let skippedOption: UInt8 = 0x1E
 
     package internal(set) var descriptor: CInt
     let header: DeviceHeader
@@ -49,18 +51,31 @@ package struct DeviceWriter: Sendable {
     }
 
     func writePadded(_ offload: OffloadHeader, _ ip: UnsafeRawBufferPointer) -> CInt? {
-        guard var outer = IPv4Header(ip), ip.count + Self.padding <= UInt16.max else { return EMSGSIZE }
-        outer.headerLength += Self.padding
-        outer.totalLength += Self.padding
+        guard let outer = IPHeader(ip), ip.count + Self.padding <= UInt16.max else { return EMSGSIZE }
         var header = TunnelOffloadHeader(onWire: offload)
         header.outerTransportOffset += Self.padding
         header.innerNetworkOffset += Self.padding
         header.basic.checksumStart += Self.padding
-        return withUnsafeTemporaryAllocation(byteCount: outer.headerLength, alignment: 4) { padded in
-            // Zero is the option "end of list".
-            padded.initializeMemory(as: UInt8.self, repeating: 0)
-            outer.write(to: padded)
-            return self.write(header, start: UnsafeRawBufferPointer(padded), rest: .init(rebasing: ip[IPv4Header.length...]))
+        return withUnsafeTemporaryAllocation(byteCount: outer.headerLength + Self.padding, alignment: 4) { padded in
+            Self.pad(outer, into: padded)
+            return self.write(header, start: UnsafeRawBufferPointer(padded), rest: .init(rebasing: ip[outer.headerLength...]))
+        }
+    }
+
+    private static func pad(_ outer: IPHeader, into padded: UnsafeMutableRawBufferPointer) {
+        // In IPv4, zero is the option "end of list".
+        padded.initializeMemory(as: UInt8.self, repeating: 0)
+        switch outer.resized(to: outer.totalLength + Self.padding) {
+        case .ipv4(var header):
+            header.headerLength += Self.padding
+            header.write(to: padded)
+        case .ipv6(var header):
+            let options = UnsafeMutableRawBufferPointer(rebasing: padded[IPv6Header.length...])
+            (options[0], options[1]) = (
+                exchange(&header.nextHeader, with: .destinationOptions).number, UInt8(Self.padding / 8 - 1)
+            )
+            (options[2], options[3]) = (Self.skippedOption, UInt8(Self.padding - 4))
+            header.write(to: padded)
         }
     }
 
@@ -82,17 +97,17 @@ package struct DeviceWriter: Sendable {
 
 /// The addresses and UDP ports at which this machine's own overlay devices take packets.
 package struct OverlayEndpoints: Sendable {
-    private let addresses: [NodeAddress]
+    private let addresses: [PacketAddress]
     private let ports: [Int]
 
-    package init(addresses: [NodeAddress] = [], ports: [Int] = []) {
+    package init(addresses: [PacketAddress] = [], ports: [Int] = []) {
         self.addresses = addresses
         self.ports = ports
     }
 
     func contains(_ packet: Packet) -> Bool {
         guard self.addresses.contains(packet.destination) else { return false }
-        return packet.withParts { _, ip in UDPHeader(ip, at: IPv4Header.length) }
+        return packet.withParts { _, ip in UDPHeader(ip, at: packet.isIPv6 ? IPv6Header.length : IPv4Header.length) }
             .map { self.ports.contains(Int($0.destinationPort)) } == true
     }
 }

@@ -2,7 +2,7 @@
 package enum OffloadPath: String, CaseIterable, Sendable {
     /// Up to 64 KiB in one packet.
     case tunnel = "tunnel_gso"
-    /// The same, with IP options that make room for an Ethernet header.
+    /// The same, with options in the IP header that make room for an Ethernet header.
     case paddedTunnel = "tunnel_gso_padded"
     /// Split, and joined to a `DatagramRun`.
     case udp = "udp_gso"

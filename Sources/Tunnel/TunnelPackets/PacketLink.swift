@@ -6,6 +6,8 @@ import TunnelWire
 /// A session that carries packets.
 package protocol PacketLink: AnyObject {
     var isEnded: Bool { get }
+    /// False if the other end runs a version before 0.5.0.
+    var takesIPv6: Bool { get }
     func path(for packet: Packet, isDirect: Bool, now: Instant) -> PacketPath
     func send(_ packets: ArraySlice<Packet>, isLast: Bool)
 }
@@ -42,7 +44,7 @@ struct LinkChoice {
     var link: (any PacketLink)? { self.best?.link }
 
     mutating func offer(_ link: (any PacketLink)?, isDirect: Bool) {
-        guard let link, !link.isEnded else { return }
+        guard let link, !link.isEnded, !self.packet.isIPv6 || link.takesIPv6 else { return }
         let path: PacketPath = link.path(for: self.packet, isDirect: isDirect, now: self.now)
         if self.best.map({ path < $0.path }) ?? true { self.best = (link, path) }
     }

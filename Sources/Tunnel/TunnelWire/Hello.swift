@@ -104,6 +104,8 @@ package enum HelloCapability {
     package static let lanes: UInt64 = 2_048
     /// Set by a dialer: the link is the lane of the session that the HELLO names, and does not resume it.
     package static let laneLink: UInt64 = 4_096
+    /// The sender takes IPv6 packets, and ``OverlaySegments`` of either family inside either.
+    package static let ipv6: UInt64 = 8_192
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

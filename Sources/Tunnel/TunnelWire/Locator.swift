@@ -20,17 +20,21 @@ package struct Locator: Sendable, Hashable {
     }
 
     private static let localLimit: Int = 4
+    private static let ipv6Limit: Int = 2
 
     /// 0 if the worker does not listen.
     package var port: UInt16
     /// What the worker says. The first is that of its main LAN.
     package let locals: [Local]
+    /// Likewise: the IPv6 addresses at which it listens.
+    package private(set) var ipv6: [IPv6Address]
     /// What a server says: the 4 or 16 bytes of the IP address at the worker's end of its link. Empty if it is unknown.
     package var observed: [UInt8] = []
     /// The port at which that server dials the observed address, as the operator has configured it; 0 if the worker dials.
     package var dialledPort: UInt16 = 0
 
-    package init(port: UInt16, locals: [Local]) {
+    package init(port: UInt16, locals: [Local], ipv6: [IPv6Address] = []) {
+        self.ipv6 = Array(ipv6.prefix(Self.ipv6Limit))
         self.port = port
         self.locals = Array(locals.prefix(Self.localLimit))
     }
@@ -55,5 +59,25 @@ package struct Locator: Sendable, Hashable {
         guard [0, 4, 16].contains(length) else { throw WireError(.malformed, "an IP address of \(length) bytes") }
         self.observed = try buffer.readWireBytes(length, "observed address")
         self.dialledPort = try buffer.readWire(UInt16.self, "dialled port")
+    }
+
+    /// Whether it has fields that are new in version 0.5.0. They go to the end of the payload, which older versions do not read.
+    var hasExtension: Bool { !self.ipv6.isEmpty }
+
+    /// With its length, so that it can grow.
+    func writeExtension(into buffer: inout ByteBuffer) {
+        var fields = ByteBuffer(integer: UInt8(self.ipv6.count))
+        for address in self.ipv6 { fields.writeWire(address) }
+        buffer.writeInteger(UInt8(fields.readableBytes))
+        buffer.writeBuffer(&fields)
+    }
+
+    mutating func readExtension(from buffer: inout ByteBuffer) throws(WireError) {
+        let length = Int(try buffer.readWire(UInt8.self, "extension length"))
+        var fields = ByteBuffer(bytes: try buffer.readWireBytes(length, "extension"))
+        for _ in 0..<(try fields.readWire(UInt8.self, "address count")) {
+            let address: IPv6Address = try fields.readIPv6Address("address")
+            if self.ipv6.count < Self.ipv6Limit { self.ipv6.append(address) }
+        }
     }
 }

@@ -25,14 +25,19 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let podPorts: [ClosedRange<UInt16>]
         /// The part of the ranges that has workers.
         package let usedRanges: [Range]
+        /// The IPv6 InternalIPs of `hosts`.
+        package let ipv6Hosts: [NodeAddress: IPv6Address]
 
         private static let portLimit: Int = 256
         private static let podRangeLimit: Int = 16
         private static let usedRangeLimit: Int = 64
+        private static let ipv6HostLimit: Int = 1_000
 
         package init(
             clusterPorts: [ClosedRange<UInt16>] = [], ownPorts: [ClosedRange<UInt16>] = [], podRanges: [Range] = [],
-            isDualStack: Bool = false, opensPodPorts: Bool = false, podPorts: [ClosedRange<UInt16>] = [], usedRanges: [Range] = []
+            isDualStack: Bool = false, opensPodPorts: Bool = false, podPorts: [ClosedRange<UInt16>] = [],
+            usedRanges: [Range] = [],
+            ipv6Hosts: [NodeAddress: IPv6Address] = [:]
         ) {
             self.clusterPorts = Array(clusterPorts.prefix(Self.portLimit))
             // The server's own filter still decides, so too wide a list is safe.
@@ -42,12 +47,13 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             self.podPorts = Array(podPorts.prefix(Self.portLimit))
             // Without any, a client routes the whole ranges.
             self.usedRanges = usedRanges.count <= Self.usedRangeLimit ? usedRanges : []
+            self.ipv6Hosts = Dictionary(ipv6Hosts.sorted { $0.key < $1.key }.prefix(Self.ipv6HostLimit).map { ($0, $1) }) { $1 }
         }
     }
 
     package static let frameType = FrameType.nodeNetwork
     /// Together they fit into a frame.
-    private static let (rangeLimit, hostLimit, ownLimit) = (4_000, 10_000, 16)
+    private static let (rangeLimit, hostLimit, ownLimit) = (4_000, 5_000, 16)
 
     /// The client's address; nil if this server carries no packets for it.
     package var address: NodeAddress?
@@ -75,32 +81,35 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(self.address ?? 0, UInt8(self.isComplete ? 1 : 0) | UInt8(self.details == nil ? 0 : 2))
+        buffer.writeMultipleIntegers(
+            self.address?.number ?? 0, UInt8(self.isComplete ? 1 : 0) | UInt8(self.details == nil ? 0 : 2))
         buffer.writeWireText(self.problem)
         buffer.writeRanges(self.ranges)
         for addresses in [self.hosts, self.own] {
             buffer.writeInteger(UInt16(addresses.count))
-            for address in addresses { buffer.writeInteger(address) }
+            for address in addresses { buffer.writeWire(address) }
         }
         guard let details else { return }
         buffer.writePorts(details.clusterPorts)
         buffer.writePorts(details.ownPorts)
         buffer.writeRanges(details.podRanges)
         let hasLists: Bool = !details.podPorts.isEmpty || !details.usedRanges.isEmpty
-        buffer.writeInteger(UInt8(details.isDualStack ? 1 : 0) | UInt8(details.opensPodPorts ? 2 : 0) | UInt8(hasLists ? 4 : 0))
-        guard hasLists else { return }
-        buffer.writePorts(details.podPorts)
-        buffer.writeRanges(details.usedRanges)
+        buffer.writeInteger(UInt8(flags: details.isDualStack, details.opensPodPorts, hasLists, !details.ipv6Hosts.isEmpty))
+        if hasLists {
+            buffer.writePorts(details.podPorts)
+            buffer.writeRanges(details.usedRanges)
+        }
+        if !details.ipv6Hosts.isEmpty { buffer.writeIPv6Hosts(details.ipv6Hosts) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
-        let (address, flags) = (try buffer.readWire(UInt32.self, "address"), try buffer.readWire(UInt8.self, "flags"))
+        let (address, flags) = (try buffer.readNodeAddress("address"), try buffer.readWire(UInt8.self, "flags"))
         let problem = try buffer.readWireText("problem")
         let ranges = try buffer.readRanges()
         var lists: [[NodeAddress]] = [[], []]
         for index in lists.indices {
             for _ in 0..<(try buffer.readWire(UInt16.self, "host count")) {
-                lists[index].append(try buffer.readWire(UInt32.self, "host"))
+                lists[index].append(try buffer.readNodeAddress("host"))
             }
         }
         self.init(
@@ -112,23 +121,40 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         self.details = Details(
             clusterPorts: clusterPorts, ownPorts: ownPorts, podRanges: podRanges, isDualStack: bits & 1 != 0,
             opensPodPorts: bits & 2 != 0, podPorts: bits & 4 != 0 ? try buffer.readPorts() : [],
-            usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [])
+            usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [], ipv6Hosts: bits & 8 != 0 ? try buffer.readIPv6Hosts() : [:])
     }
 }
 
 extension ByteBuffer {
     fileprivate mutating func writeRanges(_ ranges: [NodeNetworkInfo.Range]) {
         self.writeInteger(UInt16(ranges.count))
-        for range in ranges { self.writeMultipleIntegers(range.network, range.length) }
+        for range in ranges { self.writeMultipleIntegers(range.network.number, range.length) }
     }
 
     fileprivate mutating func readRanges() throws(WireError) -> [NodeNetworkInfo.Range] {
         var ranges: [NodeNetworkInfo.Range] = []
         for _ in 0..<(try self.readWire(UInt16.self, "range count")) {
             ranges.append(
-                .init(network: try self.readWire(UInt32.self, "range"), length: try self.readWire(UInt8.self, "length")))
+                .init(network: try self.readNodeAddress("range"), length: try self.readWire(UInt8.self, "length")))
         }
         return ranges
+    }
+
+    fileprivate mutating func writeIPv6Hosts(_ hosts: [NodeAddress: IPv6Address]) {
+        self.writeInteger(UInt16(hosts.count))
+        for (host, address) in hosts.sorted(by: { $0.key < $1.key }) {
+            self.writeWire(host)
+            self.writeWire(address)
+        }
+    }
+
+    fileprivate mutating func readIPv6Hosts() throws(WireError) -> [NodeAddress: IPv6Address] {
+        var hosts: [NodeAddress: IPv6Address] = [:]
+        for _ in 0..<(try self.readWire(UInt16.self, "host count")) {
+            let host: NodeAddress = try self.readNodeAddress("host")
+            hosts[host] = try self.readIPv6Address("host")
+        }
+        return hosts
     }
 
     fileprivate mutating func writePorts(_ ports: [ClosedRange<UInt16>]) {

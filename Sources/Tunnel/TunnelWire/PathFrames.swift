@@ -28,25 +28,27 @@ package struct PathReport: WirePayload, Equatable {
     }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt8(flags: self.locator != nil, self.lookup != nil))
+        buffer.writeInteger(UInt8(flags: self.locator != nil, self.lookup != nil, self.locator?.hasExtension == true))
         self.locator?.write(into: &buffer)
         if let lookup { buffer.writeWireName(lookup) }
         buffer.writeInteger(UInt16(self.paths.count))
         for path in self.paths {
-            buffer.writeInteger(path.address)
+            buffer.writeWire(path.address)
             buffer.writeWireText(path.problem)
         }
+        if let locator, locator.hasExtension { locator.writeExtension(into: &buffer) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
-        let locator: Locator? = flags & 1 == 0 ? nil : try Locator(reading: &buffer)
+        var locator: Locator? = flags & 1 == 0 ? nil : try Locator(reading: &buffer)
         let lookup: String? = flags & 2 == 0 ? nil : try buffer.readWireName("worker")
         var paths: [Path] = []
         for _ in 0..<(try buffer.readWireCount("paths")) {
-            let address: NodeAddress = try buffer.readWire(UInt32.self, "node address")
+            let address: NodeAddress = try buffer.readNodeAddress("node address")
             paths.append(Path(address: address, problem: try buffer.readWireText("problem")))
         }
+        if flags & 4 != 0 { try locator?.readExtension(from: &buffer) }
         self.init(locator: locator, paths: paths, lookup: lookup)
     }
 }
@@ -87,7 +89,7 @@ package struct Introduction: Sendable, Equatable {
     package var key: [UInt8]? { if case .granted(let key) = self.verdict { key } else { nil } }
 
     fileprivate func write(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(self.address, UInt8(flags: self.name != nil, self.locator != nil, self.isNeighbour))
+        buffer.writeMultipleIntegers(self.address.number, UInt8(flags: self.name != nil, self.locator != nil, self.isNeighbour))
         if let name { buffer.writeWireName(name) }
         self.locator?.write(into: &buffer)
         switch self.verdict {
@@ -97,7 +99,7 @@ package struct Introduction: Sendable, Equatable {
     }
 
     fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
-        self.address = try buffer.readWire(UInt32.self, "node address")
+        self.address = try buffer.readNodeAddress("node address")
         let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
         self.name = flags & 1 == 0 ? nil : try buffer.readWireName("worker")
         self.locator = flags & 2 == 0 ? nil : try Locator(reading: &buffer)
@@ -124,14 +126,18 @@ package struct Introductions: WirePayload, Equatable {
     }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(UInt8(self.isEnabled ? 1 : 0), UInt16(self.workers.count))
+        let locators: [Locator] = self.workers.compactMap(\.locator)
+        let hasExtensions: Bool = locators.contains(where: \.hasExtension)
+        buffer.writeMultipleIntegers(UInt8(flags: self.isEnabled, hasExtensions), UInt16(self.workers.count))
         for worker in self.workers { worker.write(into: &buffer) }
+        for locator in locators where hasExtensions { locator.writeExtension(into: &buffer) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
         var workers: [Introduction] = []
         for _ in 0..<(try buffer.readWireCount("introductions")) { workers.append(try Introduction(reading: &buffer)) }
+        for index in workers.indices where flags & 2 != 0 { try workers[index].locator?.readExtension(from: &buffer) }
         self.init(isEnabled: flags & 1 != 0, workers: workers)
     }
 }

@@ -22,6 +22,8 @@ package struct RouteClaims: WirePayload, Equatable {
     package var isNode: Bool
     /// The client asks for the node network. In the registry: its server can deliver packets to it now.
     package var carriesPackets: Bool
+    /// Its device has an IPv6 address and routes.
+    package var carriesIPv6: Bool = false
     /// Host names, IP addresses and ranges in CIDR notation.
     package private(set) var destinations: [String]
     /// Never in the registry.
@@ -48,13 +50,16 @@ package struct RouteClaims: WirePayload, Equatable {
 
     package func write(into buffer: inout ByteBuffer) {
         buffer.writeInteger(
-            UInt8(flags: self.isNode, self.carriesPackets, self.device != nil, self.locator != nil, self.isOrdinaryNode))
+            UInt8(
+                flags: self.isNode, self.carriesPackets, self.device != nil, self.locator != nil, self.isOrdinaryNode,
+                self.carriesIPv6, self.locator?.hasExtension == true))
         buffer.writeWireHosts(self.destinations)
         if let device {
-            buffer.writeInteger(device.address)
+            buffer.writeWire(device.address)
             buffer.writeWireText(device.problem)
         }
         self.locator?.write(into: &buffer)
+        if let locator, locator.hasExtension { locator.writeExtension(into: &buffer) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -62,10 +67,12 @@ package struct RouteClaims: WirePayload, Equatable {
         self.init(isNode: flags & 1 != 0, carriesPackets: flags & 2 != 0, destinations: try buffer.readWireHosts("routes"))
         if flags & 4 != 0 {
             self.device = Device(
-                address: try buffer.readWire(UInt32.self, "node address"), problem: try buffer.readWireText("problem"))
+                address: try buffer.readNodeAddress("node address"), problem: try buffer.readWireText("problem"))
         }
         if flags & 8 != 0 { self.locator = try Locator(reading: &buffer) }
         self.isOrdinaryNode = flags & 16 != 0
+        self.carriesIPv6 = flags & 32 != 0
+        if flags & 64 != 0 { try self.locator?.readExtension(from: &buffer) }
     }
 }
 

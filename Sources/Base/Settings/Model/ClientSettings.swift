@@ -13,7 +13,7 @@ package struct ClientSettings: Sendable, Equatable {
     /// The servers dial this client.
     package var isDialled: Bool = false
     /// For servers that dial, and for direct links. It is bound only while one of the two needs it.
-    package var listen = HostPort(unchecked: .address(.any), port: Self.defaultPort)
+    package var listen: HostPort = Self.defaultListen
     /// The TLS server name (SNI) of every link, in place of the name that is dialled.
     package var serverName: String?
     /// How links leave this machine.
@@ -66,6 +66,7 @@ package struct ClientSettings: Sendable, Equatable {
     package var memoryBudget = 512 << 20
 
     package static let defaultPort: Int = 17_100
+    package static let defaultListen = HostPort(unchecked: .address(.any), port: Self.defaultPort)
 
     /// Whether it takes part in direct links, if the cluster has them.
     package var allowsDirectLinks: Bool { self.kubernetes.map { $0.nodeNetwork.isEnabled && $0.allowsDirectLinks } ?? false }

@@ -22,6 +22,7 @@ extension ServerLinks {
     private var claims: RouteClaims {
         var claims = self.settings.routeClaims
         claims.device = self.packets?.report
+        claims.carriesIPv6 = self.packets?.device.carriesIPv6 == true
         return claims
     }
 
@@ -62,7 +63,7 @@ extension ServerLinks {
 
     /// The session with the server whose machine has this address in the node network.
     func path(toHost address: SocketAddress?) -> PathID? {
-        guard self.packets != nil, let host = address?.ipAddress.flatMap({ IPAddress($0) })?.ipv4 else { return nil }
+        guard self.packets != nil, let host = address?.ipAddress.flatMap({ IPAddress($0) })?.node else { return nil }
         return self.connections.first { $0.nodeNetwork?.own.contains(host) == true }?.path
     }
 

@@ -1,4 +1,5 @@
 import Addresses
+import NodeNetwork
 import Settings
 import TunnelWire
 
@@ -9,7 +10,7 @@ struct DialScope: Equatable {
         let isOnLink: Bool
     }
 
-    var locals: [Locator.Local] = []
+    var lans = LANs()
     /// Of this worker's `client.listen`.
     var port: Int = ClientSettings.defaultPort
     /// What is routed into the device.
@@ -22,14 +23,18 @@ struct DialScope: Equatable {
     /// In the order in which to try them.
     func candidates(of locator: Locator) -> [Candidate] {
         let claimedPort: Int = self.ports.contains(Int(locator.port)) ? Int(locator.port) : 0
-        var offers: [(address: IPAddress, port: Int)] = locator.locals.map { (IPAddress(ipv4: $0.address), claimedPort) }
-            .filter { self.isOnLink($0.address) }
+        let claimed: [IPAddress] = locator.locals.map { IPAddress(ipv4: $0.address) } + locator.ipv6.map(\.ip)
+        var offers: [(address: IPAddress, port: Int)] = claimed.filter(self.isOnLink).map { ($0, claimedPort) }
         if let observed = IPAddress(packed: locator.observed), self.proxy.proxy(for: "\(observed)") == nil {
             if locator.dialledPort != 0 {
                 offers.append((observed, Int(locator.dialledPort)))
             } else if !observed.isPrivate {
                 offers.append((observed, claimedPort))
             }
+        }
+        // A server that is dialled by IPv4 cannot confirm them.
+        if self.lans.ipv6.contains(where: \.address.isGlobalIPv6) {
+            offers += claimed.filter { $0.isGlobalIPv6 && self.proxy.proxy(for: "\($0)") == nil }.map { ($0, claimedPort) }
         }
         return offers.filter { self.isAnotherMachine($0.address) }.compactMap {
             HostPort(host: .address($0.address), port: $0.port)
@@ -47,11 +52,18 @@ struct DialScope: Equatable {
     }
 
     private func isOnLink(_ address: IPAddress) -> Bool {
-        address.ipv4.map { number in self.locals.contains { $0.isOnLink(number) } } == true
+        guard let number = address.ipv4 else { return self.lans.ipv6.contains { $0.subnet.contains(address) } }
+        return self.lans.ipv4.contains { $0.isOnLink(number) }
     }
 
     private func isAnotherMachine(_ address: IPAddress) -> Bool {
         address.isRoutable && !self.ranges.contains { $0.contains(address) }
-            && !self.locals.contains { $0.address == address.ipv4 }
+            && !IPv6Address.workers.contains(address) && !self.lans.ipv4.contains { $0.address == address.ipv4 }
+            && !self.lans.ipv6.contains { $0.address == address }
     }
+}
+
+extension IPAddress {
+    /// In 2000::/3. That excludes the prefixes behind which NAT64 reaches IPv4 networks by default.
+    fileprivate var isGlobalIPv6: Bool { self.isIPv6 && self.bytes[0] & 0xe0 == 0x20 }
 }

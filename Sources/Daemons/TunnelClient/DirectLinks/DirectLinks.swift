@@ -3,6 +3,7 @@ import AdminModel
 import Identity
 import Logging
 import NIOCore
+import NodeNetwork
 import Settings
 import Support
 import TunnelPackets
@@ -95,8 +96,8 @@ final class DirectLinks: LinkHost {
 
     /// This machine's addresses may have changed.
     func networksChanged() {
-        let locals: [Locator.Local] = self.packets.device.lanAddresses
-        if exchange(&self.scope.locals, with: locals) != locals {
+        let lans: LANs = self.packets.device.lans
+        if exchange(&self.scope.lans, with: lans) != lans {
             for address in self.table.pairs.keys { self.table.pairs[address]?.retrySoon(now: self.now) }
         }
         self.reconcile()
@@ -162,7 +163,9 @@ final class DirectLinks: LinkHost {
     }
 
     private func publish() {
-        let locator = Locator(port: self.port.problem == nil ? UInt16(self.port.address.port) : 0, locals: self.scope.locals)
+        let locator = Locator(
+            port: self.port.problem == nil ? UInt16(self.port.address.port) : 0, locals: self.scope.lans.ipv4,
+            ipv6: self.scope.lans.ipv6.map(\.address).filter(self.port.listens(at:)).compactMap { IPv6Address($0) })
         let report = PathReport(
             locator: self.servers.settings.allowsDirectLinks ? locator : nil,
             paths: self.table.pairs.keys.sorted().map { .init(address: $0, problem: self.problem(of: $0) ?? "") },
@@ -254,7 +257,7 @@ final class DirectLinks: LinkHost {
     }
 
     private func log(_ message: Logger.Message, _ address: NodeAddress, _ metadata: Logger.Metadata) {
-        let name: String = self.table.pairs[address]?.introduction?.name ?? "\(IPAddress(ipv4: address))"
+        let name: String = self.table.pairs[address]?.introduction?.name ?? "\(address)"
         self.servers.logger.info(message, metadata: metadata.merging(["worker": "\(name)"]) { $1 })
     }
 

@@ -23,13 +23,23 @@ final class PathPinger {
 
     private var eventLoop: any EventLoop { self.servers.environment.eventLoop }
 
-    func ping(_ worker: String) -> EventLoopFuture<PingProbe> {
-        let promise: EventLoopPromise<PingProbe> = self.eventLoop.makePromise()
+    /// One probe for each address family that this worker has.
+    func ping(_ worker: String) -> EventLoopFuture<[PingProbe]> {
+        let promise: EventLoopPromise<NodeAddress> = self.eventLoop.makePromise()
         self.resolve(worker, until: .now + Self.timeout, promise)
-        return promise.futureResult
+        return promise.futureResult.assumeIsolated().flatMap { address in
+            var probes: [EventLoopFuture<PingProbe>] = [
+                self.send(to: worker, address, from: .ipv4(self.workerSwitch.address ?? 0), to: .ipv4(address))
+            ]
+            if let own = self.workerSwitch.ipv6Address {
+                let other: IPv6Address = self.workerSwitch.ipv6Hosts.first { $0.value == address }?.key ?? address.uniqueLocal
+                probes.append(self.send(to: worker, address, from: .ipv6(own), to: .ipv6(other)))
+            }
+            return EventLoopFuture.whenAllSucceed(probes, on: self.eventLoop)
+        }.nonisolated()
     }
 
-    private func resolve(_ worker: String, until deadline: Instant, _ promise: EventLoopPromise<PingProbe>) {
+    private func resolve(_ worker: String, until deadline: Instant, _ promise: EventLoopPromise<NodeAddress>) {
         let address: NodeAddress? = self.direct.table.address(of: worker)
         if address == nil, self.servers.hasIntroducer, .now < deadline {
             self.direct.lookUp(worker)
@@ -38,7 +48,7 @@ final class PathPinger {
             }
         }
         if self.direct.table.lookup == worker { self.direct.lookUp(nil) }
-        if let address { return self.send(to: worker, at: address, promise) }
+        if let address { return promise.succeed(address) }
         promise.fail(
             self.servers.hasIntroducer
                 ? AdminError.notFound(
@@ -46,17 +56,24 @@ final class PathPinger {
                 : AdminError(502, "\(worker) has not been introduced, and no server of version 0.4.0 or later is linked"))
     }
 
-    private func send(to worker: String, at address: NodeAddress, _ promise: EventLoopPromise<PingProbe>) {
+    private func send(
+        to worker: String, _ address: NodeAddress, from source: PacketAddress, to destination: PacketAddress
+    ) -> EventLoopFuture<PingProbe> {
         let mark: UInt32 = .random(in: 0 ... .max)
-        guard let packet = self.workerSwitch.address.flatMap({ Packet.echoRequest(from: $0, to: address, mark: mark) }),
+        var probe = PingProbe(path: [self.servers.settings.name, worker], rttSeconds: nil, reason: nil)
+        if case .ipv6 = source { probe.family = "IPv6" }
+        guard let packet = Packet.echoRequest(from: source, to: destination, mark: mark),
             let link = self.workerSwitch.link(for: packet)
         else {
-            return promise.fail(
-                AdminError(502, "no link to a server, and none to \(worker): \(self.direct.problem(of: address) ?? "")"))
+            probe.reason = "no link that takes IPv6"
+            return probe.family != nil
+                ? self.eventLoop.makeSucceededFuture(probe)
+                : self.eventLoop.makeFailedFuture(
+                    AdminError(502, "no link to a server, and none to \(worker): \(self.direct.problem(of: address) ?? "")"))
         }
+        let promise: EventLoopPromise<PingProbe> = self.eventLoop.makePromise()
         let server: String? = self.servers.connections.first { $0.session === link }?.peer?.name
-        var probe = PingProbe(
-            path: [self.servers.settings.name, server, worker].compactMap(\.self), rttSeconds: nil, reason: nil)
+        if let server { probe.path.insert(server, at: 1) }
         if server != nil { probe.relayReason = self.direct.problem(of: address) ?? "the direct link does not answer" }
         let sent: Instant = .now
         self.pending[mark] = { isAnswered in
@@ -66,6 +83,7 @@ final class PathPinger {
         self.workerSwitch.monitor = { if let mark = $0.echoReplyMark { self.finish(mark, isAnswered: true) } }
         self.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(Self.timeout)) { self.finish(mark, isAnswered: false) }
         self.workerSwitch.send([packet])
+        return promise.futureResult
     }
 
     private func finish(_ mark: UInt32, isAnswered: Bool) {

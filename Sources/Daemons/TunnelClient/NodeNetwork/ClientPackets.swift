@@ -14,7 +14,15 @@ final class ClientPackets {
     init(_ device: NodeDevice) {
         self.device = device
         self.workerSwitch = WorkerSwitch(device: device.packets)
-        self.workerSwitch.address = device.assignment?.address.ipv4
+        if let assignment = device.assignment { self.adopt(assignment) }
+    }
+
+    private func adopt(_ assignment: NodeAssignment) {
+        self.workerSwitch.address = assignment.address.node
+        self.workerSwitch.ipv6Address = assignment.ipv6.flatMap { IPv6Address($0.address) }
+        self.workerSwitch.ipv6Hosts = assignment.ipv6Hosts.reduce(into: [:]) { hosts, entry in
+            if let address = IPv6Address(entry.value) { hosts[address] = entry.key.node }
+        }
     }
 
     /// Called when a session has ended, or a server has sent NODE_NETWORK.
@@ -24,7 +32,7 @@ final class ClientPackets {
         }
         if let assignment = NodeReports.merge(reports.map(\.1), into: self.device.assignment) {
             self.device.set(assignment)
-            self.workerSwitch.address = assignment.address.ipv4
+            self.adopt(assignment)
         } else if let problem = reports.map(\.1.problem).first(where: { !$0.isEmpty }) {
             self.device.explainAbsence(problem, isRefused: reports.count == connections.count)
         }
@@ -37,5 +45,11 @@ final class ClientPackets {
     /// For the servers.
     var report: RouteClaims.Device? { self.address.map { .init(address: $0, problem: self.device.problem ?? "") } }
 
-    var hasCarrier: Bool { self.carriers.contains { $0.isAttached } }
+    /// Why no server takes packets of that family; nil if one does.
+    func obstacle(isIPv6: Bool) -> String? {
+        let linked: [SessionDriver] = self.carriers.filter(\.isAttached)
+        if linked.isEmpty { return "no linked server carries packets for this worker; check server.kubernetes.node_network" }
+        return isIPv6 && !linked.contains(where: \.takesIPv6)
+            ? "the linked servers run a version before 0.5.0, which carries only IPv4" : nil
+    }
 }

@@ -47,10 +47,11 @@ extension GotunnelClient {
 
     func nodeRows() async throws -> [RouteRow] {
         guard let rows = self.nodeDevice?.rows else { return [] }
-        guard try await !self.onLoop({ $0.links.packets?.hasCarrier == true }) else { return rows }
+        let (ipv4, ipv6): (String?, String?) = try await self.onLoop {
+            ($0.links.packets?.obstacle(isIPv6: false), $0.links.packets?.obstacle(isIPv6: true))
+        }
         return rows.map { row in
-            guard row.via == "tunnel" else { return row }
-            let reason = "no linked server carries packets for this worker; check server.kubernetes.node_network"
+            guard row.via == "tunnel", let reason = row.isIPv6 ? ipv6 : ipv4 else { return row }
             return RouteRow(destination: row.destination, kind: row.kind, via: row.via, state: .offline, reason: reason)
         }
     }

@@ -11,15 +11,15 @@ enum NodeReports {
     /// Nil if no server gives an address.
     /// - Parameter infos: ordered by server.
     static func merge(_ infos: [NodeNetworkInfo], into current: NodeAssignment?) -> NodeAssignment? {
-        let offered = infos.compactMap(\.address).filter { IPAddress(ipv4: $0).isRoutable }
+        let offered = infos.compactMap(\.address).filter { $0.ip.isRoutable }
         // One server's copy of the records may be behind.
-        guard let address = offered.first(where: { $0 == current?.address.ipv4 }) ?? offered.first else { return nil }
+        guard let address = offered.first(where: { $0 == current?.address.node }) ?? offered.first else { return nil }
         let agreeing = infos.filter { $0.address == address }
         // A server whose apiserver is down knows only the other servers.
-        let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.hosts.compactMap(\.ipv4) ?? []
-        let hosts = Set(agreeing.flatMap(\.hosts) + remembered).sorted().map(IPAddress.init(ipv4:)).filter(\.isRoutable)
+        let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.hosts.compactMap(\.node) ?? []
+        let hosts = Set(agreeing.flatMap(\.hosts) + remembered).sorted().map(\.ip).filter(\.isRoutable)
         var assignment = NodeAssignment(
-            address: IPAddress(ipv4: address), ranges: Self.ranges(agreeing.flatMap(\.ranges)), hosts: hosts)
+            address: address.ip, ranges: Self.ranges(agreeing.flatMap(\.ranges)), hosts: hosts)
         let details = agreeing.compactMap(\.details)
         // While a change of the settings spreads, the servers differ.
         assignment.clusterPorts = Set(details.flatMap(\.clusterPorts)).map { PortRange($0) }.sorted {
@@ -35,8 +35,12 @@ enum NodeReports {
         assignment.podRanges = Self.ranges(details.flatMap(\.podRanges))
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         assignment.isDualStack = details.contains(where: \.isDualStack) || !knowsPods && current?.isDualStack == true
+        if !knowsPods { assignment.ipv6Hosts = current?.ipv6Hosts ?? [:] }
+        for (host, address) in details.reversed().flatMap(\.ipv6Hosts) where address.worker == nil && address.ip.isRoutable {
+            assignment.ipv6Hosts[host.ip] = address.ip
+        }
         if assignment.isHost {
-            let controllers: [IPAddress] = agreeing.flatMap(\.own).map(IPAddress.init(ipv4:))
+            let controllers: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
             assignment.fallbacks = controllers.filter { host in !assignment.ranges.contains { $0.contains(host) } }
         }
         return assignment
@@ -45,7 +49,7 @@ enum NodeReports {
     private static func ranges(_ ranges: [NodeNetworkInfo.Range]) -> [CIDR] {
         Set(ranges).filter { (Self.shortestPrefix...32).contains($0.length) }
             .sorted { ($0.network, $0.length) < ($1.network, $1.length) }
-            .map { CIDR(around: IPAddress(ipv4: $0.network), length: Int($0.length)) }.filter(\.network.isRoutable)
+            .map { CIDR(around: $0.network.ip, length: Int($0.length)) }.filter(\.network.isRoutable)
     }
 
     /// A server's filter applies to its own machine, and to the other hosts when it forwards to them.
@@ -58,7 +62,7 @@ enum NodeReports {
         var result = Dictionary(uniqueKeysWithValues: hosts.map { ($0, forwarded) })
         for info in infos {
             let own = Set(ports(of: info) + (info.details?.podPorts ?? []).map { PortRange($0) })
-            for address in info.own { result[IPAddress(ipv4: address)] = own }
+            for address in info.own { result[address.ip] = own }
         }
         return result.filter { !$0.value.isEmpty }
     }

@@ -4,14 +4,17 @@ import TunnelWire
 struct SiteIndex: Sendable {
     private struct Site: Hashable {
         let outside: [UInt8]
-        let subnet: Locator.Local
+        /// Nil on a LAN without IPv4.
+        let subnet: Locator.Local?
 
         init?(_ locator: Locator?) {
-            guard let locator, let main = locator.locals.first else { return nil }
+            guard let locator, !locator.locals.isEmpty || !locator.ipv6.isEmpty && locator.observed.count == 16 else {
+                return nil
+            }
             let ipv4: UInt32? = locator.observed.count == 4 ? locator.observed.reduce(0) { $0 << 8 | UInt32($1) } : nil
             // Without NAT, each worker is seen at its own address. With IPv6, a LAN shares the first 64 bits.
             self.outside = locator.locals.contains { $0.address == ipv4 } ? [] : Array(locator.observed.prefix(8))
-            self.subnet = main.subnet
+            self.subnet = locator.locals.first?.subnet
         }
     }
 

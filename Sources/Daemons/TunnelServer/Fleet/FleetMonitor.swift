@@ -115,7 +115,7 @@ actor FleetMonitor {
         let addresses: [String: NodeAddress] = self.routing.nodes?.current.workers ?? [:]
         for (index, row) in page.rows.enumerated() {
             page.rows[index].node = ClientRow.Node(row.name, self.routing)
-            page.rows[index].nodeAddress = addresses[row.name].map { "\(IPAddress(ipv4: $0))" }
+            page.rows[index].nodeAddress = addresses[row.name]?.description
         }
         return page
     }

@@ -15,7 +15,7 @@ final class Announcer: Sendable {
     // Each lock is held from reading a state until it is queued, so that an older state cannot overtake a newer one.
     private let publishedServices = Mutex<Set<String>>([])
     private let announcing = Mutex(())
-    private let nodeHost = Mutex<NodeAddress?>(nil)
+    private let nodeNetwork = Mutex<(host: NodeAddress?, carriesIPv6: Bool)>((nil, false))
 
     init(
         settings: Live<ServerSettings>, admission: Admission, services: ServiceRegistry, servers: ServerList,
@@ -30,16 +30,18 @@ final class Announcer: Sendable {
     }
 
     func publishServer() {
-        self.nodeHost.withLock { nodeHost in
+        self.nodeNetwork.withLock { nodeNetwork in
             var record = self.settings.current.record(isDraining: self.admission.isDraining)
-            record.nodeHost = nodeHost
+            (record.nodeHost, record.carriesIPv6) = nodeNetwork
             self.directory.publish(server: record)
         }
     }
 
     /// See `ServerRecord.nodeHost`.
-    func publish(nodeHost: NodeAddress?) {
-        guard self.nodeHost.withLock({ exchange(&$0, with: nodeHost) }) != nodeHost else { return }
+    func publish(nodeHost: NodeAddress?, carriesIPv6: Bool) {
+        guard self.nodeNetwork.withLock({ exchange(&$0, with: (nodeHost, carriesIPv6)) }) != (nodeHost, carriesIPv6) else {
+            return
+        }
         self.publishServer()
         self.announceServers()
     }
@@ -71,7 +73,7 @@ final class Announcer: Sendable {
             // Only a voter with a leader knows that its voter set is current.
             let isComplete = settings.cluster != nil && leadership?.leader != nil && leadership?.role != .learner
             let onLAN: [ServerName: PeerAddress] = settings.addressesOnLAN(
-                own: self.nodeHost.withLock { $0 }, others: self.directory.otherServers)
+                own: self.nodeNetwork.withLock { $0.host }, others: self.directory.otherServers)
             if self.servers.replace(with: servers, onLAN: onLAN, isComplete: isComplete) {
                 self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
             }

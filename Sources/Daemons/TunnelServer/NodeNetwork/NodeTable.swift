@@ -47,6 +47,12 @@ struct NodeTable: Sendable {
         var clusterCIDRs: [CIDR] = []
         /// For the Nodes that `nodes` leaves out.
         var isDualStack: Bool = false
+        /// What an earlier process knew, for as long as `nodes` is nil.
+        var ipv6Hosts: [IPAddress: IPAddress] = [:]
+
+        var hasIPv6: Bool {
+            self.isDualStack || (self.clusterCIDRs + (self.nodes ?? []).flatMap(\.podCIDRs)).contains(where: \.network.isIPv6)
+        }
 
         /// The start of the range, up to its highest worker. It begins as a /24 and doubles, so workers seldom have to be told.
         var usedRange: CIDR {
@@ -65,6 +71,10 @@ struct NodeTable: Sendable {
 
     private(set) var owners: [NodeAddress: Owner] = [:]
     private(set) var workers: [String: NodeAddress] = [:]
+    /// By its IPv6 InternalIP, each host that has one.
+    private var ipv6Hosts: [IPv6Address: NodeAddress] = [:]
+    /// Whether the kernel filters and routes IPv6 for the device.
+    private var hasOwnIPv6: Bool = false
     /// Without a client's address.
     private(set) var info = NodeNetworkInfo()
     /// Nil until this server has an address.
@@ -75,7 +85,7 @@ struct NodeTable: Sendable {
     init(_ input: Input) {
         var ranges = [input.range]
         for (holder, record) in input.addresses where record.released == nil {
-            guard let address = record.address.ipv4 else { continue }
+            guard let address = record.address.node else { continue }
             if !input.range.contains(record.address) { ranges.append(CIDR(record.address)) }
             switch holder {
             case .worker(let name): (self.owners[address], self.workers[name]) = (.worker(name), address)
@@ -83,21 +93,25 @@ struct NodeTable: Sendable {
             }
         }
         self.addHosts(input)
+        let ipv6Hosts: [NodeAddress: IPv6Address] = self.addIPv6Hosts(input)
         ranges.sort { ($0.length, $0.network.ipv4 ?? 0) < ($1.length, $1.network.ipv4 ?? 0) }
         let hosts = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
         self.info = NodeNetworkInfo(
             isComplete: input.nodes != nil, ranges: Self.onWire(ranges),
             hosts: hosts, own: hosts.filter { self.owners[$0] == .own },
-            details: Self.details(input, strays: ranges.filter { $0 != input.range }))
+            details: Self.details(input, strays: ranges.filter { $0 != input.range }, ipv6Hosts: ipv6Hosts))
         self.assignment = input.addresses[.server(input.name)].map {
-            NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(IPAddress.init(ipv4:)))
+            NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(\.ip))
         }
         self.assignment?.internalIP = input.internalIP
-        self.assignment?.aliases = self.info.own.map(IPAddress.init(ipv4:)).filter {
+        self.assignment?.aliases = self.info.own.map(\.ip).filter {
             $0 != input.internalIP && input.apiservers.contains($0)
         }
         self.assignment?.clusterPorts = input.clusterPorts
         self.assignment?.opensPodPorts = input.opensPodPorts
+        self.assignment?.isDualStack = input.hasIPv6
+        self.assignment?.ipv6Hosts = Dictionary(uniqueKeysWithValues: ipv6Hosts.map { ($0.ip, $1.ip) })
+        self.hasOwnIPv6 = self.assignment?.ipv6 != nil
         // In a ring, so that a packet finds the server that is left if two are down.
         let peers = input.peers.sorted { ($0.key < input.name ? 1 : 0, $0.key) < ($1.key < input.name ? 1 : 0, $1.key) }
         self.assignment?.fallbacks = peers.compactMap(\.value)
@@ -113,39 +127,40 @@ struct NodeTable: Sendable {
     }
 
     private static func onWire(_ ranges: [CIDR]) -> [NodeNetworkInfo.Range] {
-        ranges.compactMap { range in range.network.ipv4.map { .init(network: $0, length: UInt8(range.length)) } }
+        ranges.compactMap { range in range.network.node.map { .init(network: $0, length: UInt8(range.length)) } }
     }
 
     /// - Parameter strays: the addresses from an earlier `node_cidr`.
-    private static func details(_ input: Input, strays: [CIDR]) -> NodeNetworkInfo.Details {
+    private static func details(_ input: Input, strays: [CIDR], ipv6Hosts: [NodeAddress: IPv6Address]) -> NodeNetworkInfo.Details
+    {
         let nodes = input.nodes ?? []
         // Not the workers' podCIDRs, or every worker would be told of every join.
         let known: [CIDR] = nodes.filter(\.isControlPlane).sorted { $0.name < $1.name }.flatMap(\.podCIDRs)
         return .init(
             clusterPorts: input.clusterPorts.map(\.numbers), ownPorts: input.ownPorts.map(\.numbers),
             podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
-            isDualStack: input.isDualStack || nodes.contains { $0.podCIDRs.contains(where: \.network.isIPv6) },
+            isDualStack: input.hasIPv6,
             opensPodPorts: input.opensPodPorts, podPorts: input.podPorts.map { UInt16($0)...UInt16($0) },
-            usedRanges: Self.onWire([input.usedRange] + strays))
+            usedRanges: Self.onWire([input.usedRange] + strays), ipv6Hosts: ipv6Hosts)
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of untunnelled Nodes count, and only outside the range.
     private mutating func addHosts(_ input: Input) {
         func add(_ address: IPAddress?, _ owner: Owner) {
-            guard let address, address.isRoutable, !input.range.contains(address), let number = address.ipv4 else { return }
+            guard let address, address.isRoutable, !input.range.contains(address), let number = address.node else { return }
             if self.owners[number] == nil { self.owners[number] = owner }
         }
         add(input.internalIP, .own)
         for (name, address) in input.peers { add(address, .server(name, isOnLAN: true)) }
         for (name, address) in input.ordinary.sorted(by: { $0.key < $1.key }) {
             add(address, .ordinary(name))
-            if let number = address.ipv4, self.owners[number] == .ordinary(name) { self.workers[name] = number }
+            if let number = address.node, self.owners[number] == .ordinary(name) { self.workers[name] = number }
         }
         let untunnelled = (input.nodes ?? []).filter(input.isHost)
         for node in untunnelled { add(node.internalIPv4, .host) }
         // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
         for address in input.apiservers {
-            let internalIP: NodeAddress? = untunnelled.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.ipv4
+            let internalIP: NodeAddress? = untunnelled.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.node
             let owner: Owner? = input.ownAddresses.contains(address) ? .own : internalIP.flatMap { self.owners[$0] }
             switch owner {
             case .own?: add(address, .own)
@@ -156,6 +171,30 @@ struct NodeTable: Sendable {
         }
     }
 
+    /// The controllers come first, so that no other Node can take their addresses.
+    private mutating func addIPv6Hosts(_ input: Input) -> [NodeAddress: IPv6Address] {
+        guard input.hasIPv6 else { return [:] }
+        let claims: [(IPAddress?, IPAddress?)] =
+            input.nodes?.filter(input.isHost)
+            .sorted { $0.isControlPlane == $1.isControlPlane ? $0.isOlder(than: $1) : $0.isControlPlane }
+            .map { ($0.internalIPv4, $0.internalIPv6) } ?? input.ipv6Hosts.map { ($0, $1) }
+        var addresses: [NodeAddress: IPv6Address] = [:]
+        for case (let ipv4?, let ipv6?) in claims where ipv6.isRoutable && !input.range.contains(ipv4) {
+            guard let host = ipv4.node, let address = IPv6Address(ipv6), address.worker == nil, addresses[host] == nil,
+                self.ipv6Hosts[address] == nil, input.nodes == nil || self.owners[host] != nil
+            else { continue }
+            if case .worker? = self.owners[host] { continue }
+            (addresses[host], self.ipv6Hosts[address]) = (address, host)
+        }
+        return addresses
+    }
+
+    /// Only workers have the address that is made of their node address.
+    private func node(at address: PacketAddress) -> NodeAddress? {
+        guard case .ipv6(let ipv6) = address, let worker = ipv6.worker else { return address.node(among: self.ipv6Hosts) }
+        return if case .worker? = self.owners[worker] { worker } else { nil }
+    }
+
     func worker(at address: NodeAddress) -> String? {
         switch self.owners[address] {
         case .worker(let name)?, .ordinary(let name)?: name
@@ -164,15 +203,17 @@ struct NodeTable: Sendable {
     }
 
     func route(_ packet: Packet, from origin: Origin) -> Decision {
-        if case .worker(let address) = origin, packet.source != address { return .drop(.forbidden) }
+        let source: NodeAddress? = self.node(at: packet.source)
+        if case .worker(let address) = origin, source != address { return .drop(.forbidden) }
         // This server may know of a revocation that the peer does not.
-        if origin == .peer, self.owners[packet.source] == nil { return .drop(.forbidden) }
-        switch (self.owners[packet.destination], origin) {
+        if origin == .peer, source.flatMap({ self.owners[$0] }) == nil { return .drop(.forbidden) }
+        let hasDevice: Bool = self.hasOwnIPv6 || !packet.isIPv6
+        switch (self.node(at: packet.destination).flatMap { self.owners[$0] }, origin) {
         case (.worker(let name)?, _): return .worker(name, mayRelay: origin != .peer)
         case (.ordinary(let name)?, .worker), (.ordinary(let name)?, .peer):
-            return .worker(name, mayRelay: origin != .peer, orDevice: true)
-        case (.own?, .worker), (.own?, .peer), (.host?, .worker): return .device
-        case (.server(let name, let isOnLAN)?, .worker): return .server(name, orDevice: isOnLAN)
+            return .worker(name, mayRelay: origin != .peer, orDevice: hasDevice)
+        case (.own?, .worker), (.own?, .peer), (.host?, .worker): return hasDevice ? .device : .drop(.noRoute)
+        case (.server(let name, let isOnLAN)?, .worker): return .server(name, orDevice: isOnLAN && hasDevice)
         case (.server(let name, isOnLAN: false)?, .device): return .server(name, orDevice: false)
         case (nil, .worker): return .drop(.forbidden)
         default: return .drop(.noRoute)

@@ -29,7 +29,7 @@ struct NodeTableChanges {
             if case .worker(let name) = holder, self.ordinary[name] == nil,
                 [old, new].compactMap({ $0?.address }).allSatisfy({ self.usedRange?.contains($0) == true })
             {
-                workers.updateValue(new?.released == nil ? new?.address.ipv4 : nil, forKey: name)
+                workers.updateValue(new?.released == nil ? new?.address.node : nil, forKey: name)
             } else {
                 self.basis = nil
             }
@@ -41,7 +41,7 @@ struct NodeTableChanges {
         basis.ordinary = self.ordinary
         basis.tunnelled = []
         basis.nodes = full.nodes?.filter(full.isHost).sorted { $0.name < $1.name }
-        basis.isDualStack = full.nodes?.contains { $0.podCIDRs.contains(where: \.network.isIPv6) } == true
+        basis.isDualStack = full.hasIPv6
         guard exchange(&self.basis, with: basis) != basis else { return .workers(workers) }
         self.usedRange = full.usedRange
         return .table(NodeTable(full))

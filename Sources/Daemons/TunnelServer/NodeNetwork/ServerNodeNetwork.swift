@@ -1,5 +1,4 @@
 import Addresses
-import AdminModel
 import ClusterRecords
 import Daemon
 import Glibc
@@ -144,8 +143,10 @@ struct ServerNodeNetwork: Sendable {
         var obstacles: Obstacles = [:]
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
-        var queue: ArraySlice<AddressRequest> = waiting.sorted { ($0.value ?? .max, $0.key) < ($1.value ?? .max, $1.key) }
-            .map { (.worker($0.key), $0.value.map(IPAddress.init(ipv4:))) }[...]
+        var queue: ArraySlice<AddressRequest> = waiting.sorted {
+            ($0.value?.number ?? .max, $0.key) < ($1.value?.number ?? .max, $1.key)
+        }
+        .map { (.worker($0.key), $0.value?.ip) }[...]
         while !queue.isEmpty {
             // The workers have asked their other servers too.
             let batch: [AddressRequest] = queue.prefix(RecordTransaction.addressBatchLimit)
@@ -195,7 +196,7 @@ struct ServerNodeNetwork: Sendable {
         return Self.overlap(of: range, withClusterOf: self.routing.watcher)
     }
 
-    private static func overlap(of range: CIDR, withClusterOf watcher: KubernetesWatcher?) -> String? {
+    static func overlap(of range: CIDR, withClusterOf watcher: KubernetesWatcher?) -> String? {
         let used = watcher?.withView { view in
             view.nodes.objects.values.flatMap(\.podCIDRs) + view.services.objects.values.flatMap(\.clusterIPs).map { CIDR($0) }
         }
@@ -220,7 +221,7 @@ struct ServerNodeNetwork: Sendable {
         let failure: String? = device.failure.map { "on \(input.name): \($0)" }
         nodes.apply(change)
         let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, obstacles: obstacles)
-        self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.ipv4 ?? 0 : nil)
+        self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.node ?? 0 : nil, carriesIPv6: device.carriesIPv6)
         guard case .workers(let workers) = change, !isNews else { return self.announcer.announceClusterInfo() }
         self.announcer.announceClusterInfo(to: Array(workers.keys) + obstacles.keys)
     }
@@ -231,7 +232,7 @@ struct ServerNodeNetwork: Sendable {
         var input = NodeTable.Input(name: self.directory.name, range: range, addresses: [:])
         for (member, record) in self.directory.otherServers where member.state != .dead {
             if let host = record?.nodeHost {
-                input.peers.updateValue(host == 0 ? nil : IPAddress(ipv4: host), forKey: member.name)
+                input.peers.updateValue(host == 0 ? nil : host.ip, forKey: member.name)
             }
         }
         input.nodes = routing.watcher?.withView { $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil }
@@ -244,6 +245,7 @@ struct ServerNodeNetwork: Sendable {
         input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? self.store.records.isOn(byDefault: .podPorts)
         input.podPorts = self.nodeDevice?.podPorts ?? []
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
+        if input.nodes == nil, let earlier { (input.isDualStack, input.ipv6Hosts) = (earlier.isDualStack, earlier.ipv6Hosts) }
         return input
     }
 
@@ -254,42 +256,5 @@ struct ServerNodeNetwork: Sendable {
             $0.internalIPv4.map(input.ownAddresses.contains) == true && ($0.isControlPlane || !input.tunnelled.contains($0.name))
         }
         return (candidates.first { $0.name == input.name } ?? candidates.min { $0.isOlder(than: $1) })?.internalIPv4
-    }
-
-    /// For `gotunnelctl routes`.
-    var rows: [RouteRow] {
-        guard let table = self.routing.nodes?.current, var rows = self.nodeDevice?.rows else { return [] }
-        // The cluster may grow into the range long after the addresses were assigned.
-        if let range = self.settings.current.kubernetes?.nodeCIDR,
-            let index = rows.firstIndex(where: { $0.destination == "\(range)" && $0.reason == nil })
-        {
-            rows[index].reason = Self.overlap(of: range, withClusterOf: self.routing.watcher).map { "node_cidr \($0)" }
-        }
-        let reported = self.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
-        return rows
-            + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
-                var row = RouteRow(destination: "\(IPAddress(ipv4: number))", kind: .nodeNetwork)
-                switch owner {
-                case .server(let name, isOnLAN: false): row.via = "server \(name)"
-                case .worker(let name):
-                    row.via = "client \(name)"
-                    if self.routing.packetCarriers(of: name).isEmpty {
-                        (row.state, row.reason) = (.offline, "its client is not linked, or has no node_network")
-                    } else if let problem = self.routing.nodes?.problem(of: name) {
-                        row.state = .offline
-                        row.reason = "on \(name): \(problem)"
-                    } else if let other = reported[name], other.ipv4 != number {
-                        row.reason = "its Node has the InternalIP \(other); start its kubelet with --node-ip=\(row.destination)"
-                    }
-                case .ordinary(let name):
-                    row.via = "ordinary Node \(name)"
-                    row.reason =
-                        self.routing.packetCarriers(of: name).isEmpty
-                        ? "the client of \(name) is not linked, so packets for it take the LAN"
-                        : self.routing.nodes?.problem(of: name).map { "on \(name): \($0)" }
-                default: return nil
-                }
-                return row
-            }
     }
 }

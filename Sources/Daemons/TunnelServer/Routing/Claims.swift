@@ -122,6 +122,12 @@ struct ClaimTable: Sendable {
 
     func packetCarriers(of node: String) -> [ServerName] { self.records[node]?.compactMap { $1.carriesPackets ? $0 : nil } ?? [] }
 
+    /// Nil unless some server can deliver packets to it.
+    func carriesIPv6(_ node: String) -> Bool? {
+        let records: [RouteClaims] = self.records[node]?.values.filter(\.carriesPackets) ?? []
+        return records.isEmpty ? nil : records.contains(where: \.carriesIPv6)
+    }
+
     /// The clients that claim a name, or the narrowest range around an address.
     func claimants(of host: Host) -> [String] {
         switch host {

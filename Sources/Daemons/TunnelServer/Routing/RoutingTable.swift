@@ -87,6 +87,9 @@ final class RoutingTable: Sendable {
     /// The servers that can deliver packets to a worker now.
     func packetCarriers(of worker: String) -> [ServerName] { self.state.withLock { $0.claims.packetCarriers(of: worker) } }
 
+    /// Nil while the worker is offline.
+    func carriesIPv6(_ worker: String) -> Bool? { self.state.withLock { $0.claims.carriesIPv6(worker) } }
+
     func isTunnelled(_ name: String) -> Bool { self.state.withLock { $0.tunnelled.contains(name) } }
 
     /// Forgets the names that have neither a Node nor a client, so that they can be used again. Returns the rest.

@@ -93,6 +93,7 @@ final class SessionRouting {
         var (allowed, refused) = self.review()
         self.reviewNodeNetwork(isAllowed: allowed.carriesPackets)
         allowed.carriesPackets = self.nodeAddress != nil && self.isLinked
+        allowed.carriesIPv6 = allowed.carriesPackets && self.claimed.carriesIPv6
         self.paths?.isActive = self.nodeAddress != nil
         allowed.locator = self.place.flatMap { self.paths?.locator(seenAt: self.source, place: $0) }
         allowed.isOrdinaryNode = allowed.isNode && self.place?.nodeIP != nil

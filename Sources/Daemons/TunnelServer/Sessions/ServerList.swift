@@ -106,7 +106,7 @@ extension ServerSettings {
     /// Where the servers listen at their Nodes' InternalIPs. Another server's port is known only if its peers dial it there.
     func addressesOnLAN(own: NodeAddress?, others: [(member: MemberView, record: ServerRecord?)]) -> [ServerName: PeerAddress] {
         func address(_ host: NodeAddress?, among known: [PeerAddress]) -> PeerAddress? {
-            guard let host, host != 0, case let text = "\(IPAddress(ipv4: host))" else { return nil }
+            guard let host, host != 0, case let text = "\(host)" else { return nil }
             return known.first { $0.host == text } ?? PeerAddress(host: text, port: UInt16(self.address.port))
         }
         var addresses: [ServerName: PeerAddress] = [:]

@@ -39,8 +39,11 @@ package struct Node: Sendable, Equatable {
     package var site: String
     /// Where flannel receives its overlay's packets, as it announces.
     package var flannelAddress: IPAddress?
+    package var flannelIPv6Address: IPAddress?
+    package var internalIPv6: IPAddress?
 
     package static let flannelAnnotation = "flannel.alpha.coreos.com/public-ip"
+    package static let flannelIPv6Annotation = "flannel.alpha.coreos.com/public-ipv6"
     /// The NodeRestriction admission plugin keeps a kubelet from setting labels with this prefix.
     package static let siteLabel = "node-restriction.kubernetes.io/gotunnel-site"
     package static let defaultKubeletPort = 10_250
@@ -110,6 +113,9 @@ extension Node: APIObject {
             podCIDRs: (document.spec?.podCIDRs ?? []).compactMap { CIDR($0) }, addresses: addresses,
             kubeletPort: port > 0 ? port : Self.defaultKubeletPort, site: document.metadata.labels?[Self.siteLabel] ?? "")
         self.flannelAddress = document.metadata.annotations?[Self.flannelAnnotation].flatMap { IPAddress($0) }
+        self.flannelIPv6Address = document.metadata.annotations?[Self.flannelIPv6Annotation].flatMap { IPAddress($0) }
+        self.internalIPv6 = listed.filter { $0.type == "InternalIP" }.compactMap { IPAddress($0.address)?.unmapped }.first(
+            where: \.isIPv6)
     }
 }
 

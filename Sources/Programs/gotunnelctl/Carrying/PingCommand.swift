@@ -22,7 +22,8 @@ struct Ping: AsyncParsableCommand {
             let probes = try await admin.ping(worker: worker)
             all += probes
             for probe in probes where !output.json {
-                let line = "\(probe.path.joined(separator: " > ")): \(probe.reason ?? HumanText.roundTrip(probe.rttSeconds))"
+                let path: String = probe.path.joined(separator: " > ") + (probe.family.map { " by \($0)" } ?? "")
+                let line = "\(path): \(probe.reason ?? HumanText.roundTrip(probe.rttSeconds))"
                 let note: String = probe.relayReason.map { " (not direct: \($0))" } ?? ""
                 Console.write(PrintableText.clean(line + note, limit: 1_000) + "\n")
             }

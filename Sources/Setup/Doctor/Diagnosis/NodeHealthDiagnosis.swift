@@ -40,7 +40,7 @@ enum NodeHealthDiagnosis {
         let subject = "Node \(health.node.name)"
         let problems =
             Self.pathProblem(of: health).map { [$0] }
-            ?? [Self.kubeletProblem(of: health), Self.podProblem(of: health)].compactMap(\.self)
+            ?? [Self.kubeletProblem(of: health), Self.podProblem(of: health), Self.ipv6Problem(of: health)].compactMap(\.self)
         guard let worst = problems.first(where: { $0.status == .fault }) ?? problems.first else {
             let isChecked = health.hasKubelet || health.echo != .untried
             return Finding(.nodes, isChecked ? .ok : .skipped, about: subject, Self.summary(of: health))
@@ -58,7 +58,16 @@ enum NodeHealthDiagnosis {
             case .failed, .onlySmall: "packet size not tried (no answer to ping)"
             }
         let pod: String = health.reachedPod.map { "pod \($0)" } ?? "no pod of a Service to try"
-        return "\(echo), \(health.hasKubelet ? "kubelet" : "kubelet not tried"), \(pod)"
+        return "\(echo), \(health.hasKubelet ? "kubelet" : "kubelet not tried"), \(pod)" + Self.ipv6Summary(of: health)
+    }
+
+    private static func ipv6Summary(of health: NodeHealth) -> String {
+        var parts: [String] = []
+        if case .answered(let size) = health.ipv6.echo, let address = health.node.internalIPv6 {
+            parts.append("\(size) bytes to \(address) and back")
+        }
+        if let pod = health.ipv6.reachedPod { parts.append("pod \(pod)") }
+        return parts.isEmpty ? "" : "; by IPv6, \(parts.joined(separator: ", "))"
     }
 
     private static func examine(_ health: NodeHealth) -> String {
@@ -80,6 +89,37 @@ enum NodeHealthDiagnosis {
                 message: "\(address) answers small packets, but not one of \(size) bytes",
                 remedy: "check the MTU and the firewall on both machines")
         default: return nil
+        }
+    }
+
+    private static func ipv6Problem(of health: NodeHealth) -> Problem? {
+        let (ipv6, remedy): (NodeHealth.IPv6, String) = (health.ipv6, Self.examine(health))
+        let reachesNoPod: Bool = ipv6.reachedPod == nil && !ipv6.pods.isEmpty
+        if let reason = ipv6.route?.reason {
+            return Problem(status: reachesNoPod ? .fault : .warning, message: reason, remedy: remedy)
+        }
+        if let announced = health.node.flannelIPv6Address, announced != health.node.internalIPv6 {
+            return Problem(
+                status: reachesNoPod ? .fault : .warning,
+                message: "flannel announces \(announced), which is not its IPv6 InternalIP, so that overlay bypasses the tunnel",
+                remedy: "start its kubelet with both addresses in --node-ip, then restart flannel there")
+        }
+        let address: String = health.node.internalIPv6?.description ?? ""
+        switch ipv6.echo {
+        case .failed(let reason) where ipv6.reachedPod == nil:
+            // A firewall may drop only ICMP.
+            return Problem(
+                status: reachesNoPod ? .fault : .warning, message: "\(address) does not answer: \(reason)", remedy: remedy)
+        case .onlySmall(let size):
+            return Problem(
+                message: "\(address) answers small packets, but not one of \(size) bytes",
+                remedy: "check the MTU and the firewall on both machines")
+        default:
+            guard reachesNoPod, health.reachedPod != nil || health.pods.isEmpty, let first = ipv6.pods.first else { return nil }
+            return Problem(
+                status: ipv6.pods.count == 1 ? .warning : .fault,
+                message: "no pod answers by IPv6 (\(first.target): \(first.failure ?? ""))",
+                remedy: "unless a NetworkPolicy explains it, the CNI's IPv6 overlay is broken: \(remedy)")
         }
     }
 

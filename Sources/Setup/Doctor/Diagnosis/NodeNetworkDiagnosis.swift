@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Provisioning
 import Settings
 
 /// The check `nodes`, on a controller or a worker with `node_network`.
@@ -7,15 +8,17 @@ enum NodeNetworkDiagnosis {
     private static let device = NodeNetworkSettings.interface
 
     static func findings(_ facts: NodeNetworkFacts, role: Role) -> [Finding] {
-        guard let address = facts.routes.first(where: { $0.via == "local" }).flatMap({ IPAddress($0.destination) }) else {
+        guard let address = NodeIP(facts.routes.filter { $0.via == "local" }.compactMap { IPAddress($0.destination) }) else {
             return [Self.outage(facts)] + Self.routers(facts)
         }
-        if let row = facts.routes.first(where: { $0.via == "tunnel" && $0.state == .offline }) {
+        if let row = facts.routes.first(where: { $0.via == "tunnel" && $0.state == .offline && !$0.isIPv6 }) {
             return [Finding(.nodes, .fault, about: Self.device, "\(row.destination): \(row.reason ?? "offline")")]
         }
         let rows = facts.routes.compactMap(Self.problem).limited()
-        let workers = facts.routes.count { $0.via?.hasPrefix("client ") == true && $0.state == .ok }
-        let summary = "has the address \(address)" + (role == .server ? ", and reaches \(counted(workers, "worker"))" : "")
+        let workers = facts.routes.count { $0.via?.hasPrefix("client ") == true && $0.state == .ok && !$0.isIPv6 }
+        let summary =
+            (address.ipv6.map { "has the addresses \(address.ipv4) and \($0)" } ?? "has the address \(address)")
+            + (role == .server ? ", and reaches \(counted(workers, "worker"))" : "")
         return [Finding(.nodes, .ok, about: Self.device, summary)] + rows + Self.path(facts) + Self.kubelet(facts, address)
             + Self.overlays(facts, role, address) + Self.routers(facts)
     }
@@ -30,14 +33,18 @@ enum NodeNetworkDiagnosis {
             ?? Finding(.nodes, .fault, "the daemon runs without node_network", remedy: "restart it")
     }
 
-    /// A worker that is offline is no fault of this machine. One whose Node has another address can never be reached.
+    /// A worker that is offline is no fault of this machine. One whose Node has another address can never be reached. Without IPv6,
+    /// a Node still works.
     private static func problem(of row: RouteRow) -> Finding? {
         guard let reason = row.reason else { return nil }
         guard let worker = row.via?.wholeMatch(of: /client (.+)/)?.1 else {
-            return Finding(.nodes, row.state == .ok || row.via == "filter" ? .warning : .fault, about: row.destination, reason)
+            return Finding(
+                .nodes, row.state == .ok || row.via == "filter" || row.isIPv6 ? .warning : .fault, about: row.destination, reason)
         }
         guard row.state == .ok else { return Finding(.nodes, .warning, about: "\(worker)", reason) }
-        return Finding(.nodes, .fault, about: "\(worker)", reason, remedy: "run gotunnelctl join --node-network on \(worker)")
+        return Finding(
+            .nodes, row.isIPv6 ? .warning : .fault, about: "\(worker)", reason,
+            remedy: "run gotunnelctl join --node-network on \(worker)")
     }
 
     private static func path(_ facts: NodeNetworkFacts) -> [Finding] {
@@ -53,7 +60,7 @@ enum NodeNetworkDiagnosis {
             Finding(
                 .nodes, .warning, about: "Node \(host)", "does not answer through \(Self.device): \(reason)",
                 remedy:
-                    "check that it is on. If it is no controller, it needs gotunnelctl invite NAME --node-ip \(host), or a route; "
+                    "check that it is on. If it is no controller, it needs gotunnelctl invite NAME --node-ip \(host.contains(":") ? "IPV4" : host), or a route; "
                     + "see \"Ordinary Nodes\" in docs/node-network.md")
         }.limited()
     }
@@ -67,25 +74,26 @@ enum NodeNetworkDiagnosis {
         }
     }
 
-    private static func kubelet(_ facts: NodeNetworkFacts, _ address: IPAddress) -> [Finding] {
+    private static func kubelet(_ facts: NodeNetworkFacts, _ address: NodeIP) -> [Finding] {
         // An ordinary Node's address is outside the workers' ranges, and its kubelet finds that by itself.
         let ranges: [CIDR] = facts.routes.compactMap { CIDR($0.destination) }
-        let isOrdinary: Bool = !ranges.isEmpty && !ranges.contains { $0.contains(address) }
-        guard !isOrdinary, let kubelet = facts.kubelet, kubelet.nodeIP != address else { return [] }
-        let flag: String = kubelet.nodeIP.map { "with --node-ip=\($0)" } ?? "without --node-ip"
+        let isOrdinary: Bool = !ranges.isEmpty && !ranges.contains { $0.contains(address.ipv4) }
+        guard !isOrdinary, let kubelet = facts.kubelet, !kubelet.uses(address) else { return [] }
+        let given: String = [kubelet.nodeIP, kubelet.nodeIPv6].compactMap { $0?.description }.joined(separator: ",")
+        let flag: String = given.isEmpty ? "without --node-ip" : "with --node-ip=\(given)"
         return [
             Finding(
-                .nodes, .fault, about: "kubelet", "runs \(flag), so its Node's InternalIP is not the node address \(address)",
+                .nodes, kubelet.nodeIP == address.ipv4 ? .warning : .fault, about: "kubelet",
+                "runs \(flag), so its Node's InternalIP is not the node address \(address)",
                 remedy: "run gotunnelctl join --node-network")
         ]
     }
 
     /// Other VXLAN devices may have nothing to do with Kubernetes.
-    private static func overlays(_ facts: NodeNetworkFacts, _ role: Role, _ address: IPAddress) -> [Finding] {
-        let expected: IPAddress? = role == .client ? address : facts.internalIP
-        return facts.overlays.sorted { $0.key < $1.key }.compactMap { name, source in
-            guard !source.isIPv6, expected.map({ source != $0 }) ?? (source == address), let setting = Self.setting(for: name)
-            else {
+    private static func overlays(_ facts: NodeNetworkFacts, _ role: Role, _ address: NodeIP) -> [Finding] {
+        facts.overlays.sorted { $0.key < $1.key }.compactMap { name, source in
+            let expected: IPAddress? = source.isIPv6 ? address.ipv6 : role == .client ? address.ipv4 : facts.internalIP
+            guard expected.map({ source != $0 }) ?? (source == address.ipv4), let setting = Self.setting(for: name) else {
                 return nil
             }
             return Finding(
@@ -97,6 +105,8 @@ enum NodeNetworkDiagnosis {
 
     private static func setting(for device: String) -> String? {
         if device.hasPrefix("flannel.") { return "give flannel FLANNELD_IFACE from status.podIP" }
+        if device.hasPrefix("flannel-v6.") { return "give flannel its setting for dual stack" }
+        if device == "vxlan-v6.calico" { return "give Calico IP6_AUTODETECTION_METHOD=kubernetes-internal-ip" }
         return device == "vxlan.calico" ? "give Calico IP_AUTODETECTION_METHOD=kubernetes-internal-ip" : nil
     }
 }

@@ -13,12 +13,23 @@ struct NodeHealth: Sendable {
         case untried
     }
 
+    /// The same by IPv6.
+    struct IPv6: Sendable {
+        var route: RouteRow?
+        /// Of its IPv6 InternalIP.
+        var echo: Echo = .untried
+        var pods: [WorkloadFacts.Attempt] = []
+
+        var reachedPod: HostPort? { self.pods.first { $0.failure == nil }?.target }
+    }
+
     var node: Node
     /// The server's row for it, if it is a worker.
     var route: RouteRow?
     var echo: Echo = .untried
     var kubelet: TLSOutcome?
     var pods: [WorkloadFacts.Attempt] = []
+    var ipv6 = IPv6()
 
     var reachedPod: HostPort? { self.pods.first { $0.failure == nil }?.target }
     var hasKubelet: Bool { if case .connected? = self.kubelet { true } else { false } }

@@ -11,7 +11,7 @@ struct NodeNetworkFacts: Sendable {
     var hasTUN = true
     /// A controller's InternalIP, if this user may read it.
     var internalIP: IPAddress?
-    /// The IPv4 addresses that VXLAN devices send from, by device.
+    /// The addresses that VXLAN devices send from, by device.
     var overlays: [String: IPAddress] = [:]
     /// A worker's kubelet, if it is a process of its own.
     var kubelet: RunningKubelet?

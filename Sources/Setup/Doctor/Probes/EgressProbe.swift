@@ -94,11 +94,14 @@ extension KubernetesView {
                     let pod = slice.ports.first.flatMap({ HostPort(host: .address(endpoint.address), port: $0.number) }),
                     seen.insert(endpoint.address).inserted
                 else { continue }
-                let group = "\(node.name) \(slice.key.prefix { $0 != "/" })"
+                let group = "\(node.name) \(slice.key.prefix { $0 != "/" }) \(endpoint.address.isIPv6)"
                 counts[group, default: 0] += 1
-                candidates[node.name, default: []].append((endpoint.address.isIPv6 ? .max : counts[group, default: 0], pod))
+                candidates[node.name, default: []].append((counts[group, default: 0], pod))
             }
         }
-        return candidates.mapValues { $0.sorted { $0.rank < $1.rank }.prefix(3).map(\.pod) }
+        return candidates.mapValues { pods in
+            let ranked: [HostPort] = pods.sorted { $0.rank < $1.rank }.map(\.pod)
+            return [false, true].flatMap { isIPv6 in ranked.filter { $0.address?.isIPv6 == isIPv6 }.prefix(3) }
+        }
     }
 }

@@ -2,6 +2,7 @@ import Addresses
 import AdminModel
 import Kubernetes
 import Synchronization
+import TunnelWire
 
 /// How many Nodes `doctor` tries on a controller with the node network.
 package struct NodeScope: Sendable {
@@ -32,7 +33,7 @@ struct NodeHealthProbe: Sendable {
     /// If there are too many, those whose kubelet does not answer come first, and then the workers. Sorted by name.
     var selection: [NodeHealth] {
         let kubelets = Dictionary(self.cluster.kubelets.map { ($0.node, $0.outcome) }) { $1 }
-        let routes = Dictionary(self.routes.map { ($0.via, $0) }) { $1 }
+        let routes = Dictionary(self.routes.filter { !$0.isIPv6 }.map { ($0.via, $0) }) { $1 }
         let all = self.cluster.nodes.map {
             NodeHealth(node: $0, route: routes["client \($0.name)"], kubelet: kubelets[$0.name] ?? nil)
         }
@@ -58,14 +59,20 @@ struct NodeHealthProbe: Sendable {
     private func examine(_ known: NodeHealth, from sources: [PodNamespace?]) async -> NodeHealth {
         guard let address = known.node.internalIPv4 else { return known }
         let probe = PathProbe(timeout: self.timeout)
+        // Without IPv6 between Nodes, an overlay may still carry that of the pods.
+        let ipv6: IPAddress? = self.routes.contains { $0.via == "local" && $0.isIPv6 } ? known.node.internalIPv6 : nil
         async let echo = probe.echo(address)
-        var health = known
-        let targets = (self.cluster.pods[known.node.name] ?? []).filter { $0.address?.isIPv6 == false }
-        health.pods = await targets.concurrentMap { target -> WorkloadFacts.Attempt in
+        async let ipv6Echo = [ipv6].compactMap(\.self).concurrentMap { await probe.echo($0) }
+        let attempts = await (self.cluster.pods[known.node.name] ?? []).concurrentMap { target -> WorkloadFacts.Attempt in
             let failures: [String?] = await sources.concurrentMap { await probe.failure(toReach: target, from: $0) }
             return .init(target: target, failure: failures.contains(nil) ? nil : failures[0])
         }
-        health.echo = await echo
+        var health = known
+        health.pods = attempts.filter { $0.target.address?.isIPv6 == false }
+        health.ipv6.pods = attempts.filter { $0.target.address?.isIPv6 == true }
+        let own: [String] = [known.node.internalIPv6, address.node?.uniqueLocal.ip].compactMap { $0?.description }
+        health.ipv6.route = self.routes.first { own.contains($0.destination) }
+        (health.echo, health.ipv6.echo) = await (echo, ipv6Echo.first ?? .untried)
         return health
     }
 }

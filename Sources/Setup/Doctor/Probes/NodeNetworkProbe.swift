@@ -50,7 +50,7 @@ struct NodeNetworkProbe {
     private func failure(toReach host: IPAddress) async -> String? {
         let probe = PathProbe(timeout: self.timeout)
         async let echo: NodeHealth.Echo = probe.echo(host)
-        guard let kubelet = HostPort("\(host):\(Node.defaultKubeletPort)"),
+        guard let kubelet = HostPort(host: .address(host), port: Node.defaultKubeletPort),
             let failure = await probe.failure(toReach: kubelet, from: nil)
         else { return nil }
         switch await echo {

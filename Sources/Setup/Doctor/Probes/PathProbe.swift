@@ -2,32 +2,39 @@ import Addresses
 import Glibc
 import NIOCore
 
-/// Sends ICMP echoes and opens TCP connections over IPv4. No thread blocks, so many can wait at once.
+/// Sends ICMP echoes and opens TCP connections. No thread blocks, so many can wait at once.
 struct PathProbe: Sendable {
     let timeout: Duration
 
-    private static let headerLength: Int = 20
     private static let smallSize: Int = 64
     /// Loopback's MTU exceeds what IPv4 allows.
     private static let largestSize: Int = 9_000
     private static let echoesPerTimeout: Int = 3
 
     func echo(_ address: IPAddress) async -> NodeHealth.Echo {
-        let descriptor = socket(AF_INET, CInt(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue), CInt(IPPROTO_ICMP))
+        let descriptor = socket(
+            Self.domain(of: address), CInt(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue),
+            CInt(address.isIPv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP))
         guard descriptor >= 0 else { return .untried }
         defer { close(descriptor) }
         let code = Self.beginConnecting(descriptor, to: address, port: 0)
         guard code == 0 else { return .failed(PodNamespace.describe(code)) }
-        guard await self.isEchoed(size: Self.smallSize, on: descriptor) else { return .failed(PodNamespace.describe(EAGAIN)) }
-        let size = min(max(Int(Self.option(IP_MTU, of: descriptor, level: CInt(IPPROTO_IP))), Self.smallSize), Self.largestSize)
-        return await self.isEchoed(size: size, on: descriptor) ? .answered(size: size) : .onlySmall(lostSize: size)
+        guard await self.isEchoed(size: Self.smallSize, on: descriptor, isIPv6: address.isIPv6) else {
+            return .failed(PodNamespace.describe(EAGAIN))
+        }
+        let mtu: CInt = Self.option(
+            address.isIPv6 ? IPV6_MTU : IP_MTU, of: descriptor, level: CInt(address.isIPv6 ? IPPROTO_IPV6 : IPPROTO_IP))
+        let size = min(max(Int(mtu), Self.smallSize), Self.largestSize)
+        return await self.isEchoed(size: size, on: descriptor, isIPv6: address.isIPv6)
+            ? .answered(size: size) : .onlySmall(lostSize: size)
     }
 
     /// Nil if the target accepts or refuses the connection: either answer has come from it.
     /// - Parameter pod: nil for the host itself.
     func failure(toReach target: HostPort, from pod: PodNamespace?) async -> String? {
+        let domain: CInt = Self.domain(of: target.address ?? .any)
         let descriptor =
-            pod?.makeSocket(AF_INET, SOCK_STREAM) ?? socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            pod?.makeSocket(domain, SOCK_STREAM) ?? socket(domain, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return "cannot open a socket" }
         defer { close(descriptor) }
         var code = Self.beginConnecting(descriptor, to: target.address ?? .any, port: target.port)
@@ -37,22 +44,29 @@ struct PathProbe: Sendable {
         return code == 0 || code == ECONNREFUSED ? nil : PodNamespace.describe(code)
     }
 
-    private func isEchoed(size: Int, on descriptor: CInt) async -> Bool {
+    private func isEchoed(size: Int, on descriptor: CInt, isIPv6: Bool) async -> Bool {
+        // For IPv6, the kernel sets the checksum, and leaves the IP header out of what is read.
+        let (headerLength, skipped): (Int, Int) = isIPv6 ? (40, 0) : (20, 20)
+        let (requestType, replyType): (UInt8, UInt8) = isIPv6 ? (128, 129) : (8, 0)
         // The sequence number is the complement of the identifier, and the rest is zero, so the checksum is always the same.
         let identifier: [UInt8] = [.random(in: 0...255), .random(in: 0...255)]
-        let body: [UInt8] = identifier + identifier.map { ~$0 } + [UInt8](repeating: 0, count: size - Self.headerLength - 8)
-        let request: [UInt8] = [8, 0, 0xF7, 0xFF] + body
+        let body: [UInt8] = identifier + identifier.map { ~$0 } + [UInt8](repeating: 0, count: size - headerLength - 8)
+        let request: [UInt8] = [requestType, 0, 0xF7, 0xFF] + body
         var reply = [UInt8](repeating: 0, count: size + 1)
         for _ in 0..<Self.echoesPerTimeout {
             send(descriptor, request, request.count, 0)
             let deadline = ContinuousClock.now + self.timeout / Self.echoesPerTimeout
             while await Self.wait(for: POLLIN, on: descriptor, until: deadline) {
-                guard recv(descriptor, &reply, size + 1, 0) == size, reply[Self.headerLength] == 0 else { continue }
-                if reply[(Self.headerLength + 4)...].starts(with: body) { return true }
+                guard recv(descriptor, &reply, size + 1, 0) == skipped + request.count, reply[skipped] == replyType else {
+                    continue
+                }
+                if reply[(skipped + 4)...].starts(with: body) { return true }
             }
         }
         return false
     }
+
+    private static func domain(of address: IPAddress) -> CInt { address.isIPv6 ? AF_INET6 : AF_INET }
 
     /// Makes the socket non-blocking. Returns `errno`, or 0.
     private static func beginConnecting(_ descriptor: CInt, to address: IPAddress, port: Int) -> CInt {

@@ -7,7 +7,7 @@ extension CNI {
     /// - Parameter configuration: the data of the ConfigMap `cilium-config`.
     /// - Parameter uplinkMTU: that of this machine's interface with the default route.
     static func cilium(configuration: [String: String], uplinkMTU: Int = deviceMTU) -> CNI {
-        var cni = CNI(name: "Cilium")
+        var cni = CNI(name: "Cilium", needsIPv6Nodes: configuration["underlay-protocol"] == "ipv6")
         if configuration["routing-mode"] == "native" || configuration["tunnel"] == "disabled" {
             // The pod network is no alternative: Cilium's eBPF bypasses its rules.
             cni.warnings.append(
@@ -22,7 +22,9 @@ extension CNI {
         if let port = configuration["tunnel-port"].flatMap({ Int($0) }) { cni.check(overlayPort: port) }
         cni.warnings += Self.ciliumsDeviceWarnings(configuration, uplinkMTU: uplinkMTU)
         if configuration["ipam"] ?? "cluster-pool" == "cluster-pool" {
-            cni.pools = configuration["cluster-pool-ipv4-cidr"]?.split(separator: " ").compactMap { CIDR(String($0)) } ?? []
+            let keys: [String] =
+                ["cluster-pool-ipv4-cidr"] + (configuration["enable-ipv6"] == "true" ? ["cluster-pool-ipv6-cidr"] : [])
+            cni.pools = keys.flatMap { configuration[$0]?.split(separator: " ") ?? [] }.compactMap { CIDR(String($0)) }
         }
         return cni
     }

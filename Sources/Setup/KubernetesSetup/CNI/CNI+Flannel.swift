@@ -12,17 +12,20 @@ extension CNI {
             let port: Int?
         }
 
-        enum CodingKeys: String, CodingKey { case backend = "Backend", pool = "Network", hasIPv6 = "EnableIPv6" }
+        enum CodingKeys: String, CodingKey {
+            case backend = "Backend", pool = "Network", hasIPv6 = "EnableIPv6", ipv6Pool = "IPv6Network"
+        }
         let backend: Backend?
         let pool: String?
         let hasIPv6: Bool?
+        let ipv6Pool: String?
     }
 
     /// - Parameter configuration: `net-conf.json`.
     static func flannel(_ daemonSet: Workload, configuration: String?) -> CNI {
         let network = configuration.flatMap { try? JSONDecoder().decode(FlannelNetwork.self, from: Data($0.utf8)) }
         var cni = Self.flannel(backend: network?.backend?.type, port: network?.backend?.port)
-        cni.pools = network?.pool.flatMap { CIDR($0) }.map { [$0] } ?? []
+        cni.pools = [network?.pool, network?.hasIPv6 == true ? network?.ipv6Pool : nil].compactMap { $0.flatMap { CIDR($0) } }
         // It takes a route without a gateway, such as those of the device, for a shared LAN.
         if network?.backend?.isDirect == true {
             cni.warnings.append(

@@ -88,7 +88,13 @@ struct CalicoObject: Decodable {
                 let kubernetes: String?
             }
 
+            struct Pool: Decodable {
+                let cidr: String?
+            }
+
             let nodeAddressAutodetectionV4: Autodetection?
+            let nodeAddressAutodetectionV6: Autodetection?
+            let ipPools: [Pool]?
         }
 
         let cidr: String?

@@ -92,6 +92,19 @@ package struct ClusterAccess: Sendable {
         return warnings
     }
 
+    /// Throws for a cluster without IPv4, whose Nodes could not have a node address.
+    func expectIPv4() async throws {
+        let nodes: [KubernetesObject] = try await self.kubectl.controlPlaneNodes()
+        let kinds: [(name: String, addresses: [IPAddress])] = [
+            ("InternalIPs", nodes.flatMap(\.internalIPs)), ("podCIDRs", nodes.flatMap(\.podCIDRs).map(\.network)),
+        ]
+        guard let kind = kinds.first(where: { !$0.addresses.isEmpty && $0.addresses.allSatisfy(\.isIPv6) }) else { return }
+        throw SetupError(
+            .configuration,
+            "the controllers have only IPv6 \(kind.name), but the node network needs a cluster with IPv4 or dual stack; the "
+                + "workers' own networks need no IPv4. Make the cluster dual stack, or use --kubernetes without --node-network")
+    }
+
     /// Throws if the range overlaps those of pods or Services. Without kubeadm, only some are known here; the server sees all.
     func checkOverlap(of range: CIDR) async throws {
         var used: [(name: String, ranges: [CIDR])] = []

@@ -89,6 +89,7 @@ package enum ControllerSteps {
     private static func setUp(
         _ existing: Installation, _ mode: KubernetesMode, _ cluster: ClusterAccess
     ) async throws -> ExtraSteps {
+        if mode.nodeNetwork != nil { try await cluster.expectIPv4() }
         if let range = mode.nodeNetwork?.cidr.flatMap({ CIDR($0) }), range != existing.nodeCIDR {
             try await cluster.checkOverlap(of: range)
         }

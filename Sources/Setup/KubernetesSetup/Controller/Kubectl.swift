@@ -135,9 +135,11 @@ struct KubernetesObject: Decodable {
     let data: [String: String]?
 
     /// Of a Node.
-    var internalIPv4: IPAddress? {
-        self.status?.addresses?.filter { $0["type"] == "InternalIP" }.compactMap { IPAddress($0["address"] ?? "") }.first {
-            !$0.isIPv6
-        }
+    var internalIPs: [IPAddress] {
+        self.status?.addresses?.filter { $0["type"] == "InternalIP" }.compactMap { IPAddress($0["address"] ?? "") } ?? []
     }
+
+    var internalIPv4: IPAddress? { self.internalIPs.first { !$0.isIPv6 } }
+    var internalIPv6: IPAddress? { self.internalIPs.first(where: \.isIPv6) }
+    var podCIDRs: [CIDR] { self.spec?.podCIDRs?.compactMap { CIDR($0) } ?? [] }
 }

@@ -29,22 +29,30 @@ struct ClusterReview {
     /// Nil if the CNI's setting, which is yet to be applied, corrects it.
     var flannelMismatch: String? {
         guard self.cni.name == "flannel", self.cni.setting == nil else { return nil }
-        let mismatches: [String] = self.nodes.compactMap { node in
-            guard let announced = node.metadata.annotations?[Kubernetes.Node.flannelAnnotation], let own = node.internalIPv4,
-                announced != "\(own)"
-            else { return nil }
-            return "\(announced) for \(node.metadata.name ?? "") (InternalIP \(own))"
+        let mismatches: [String] = self.nodes.flatMap { node in
+            [(Kubernetes.Node.flannelAnnotation, node.internalIPv4), (Kubernetes.Node.flannelIPv6Annotation, node.internalIPv6)]
+                .compactMap { (annotation: String, own: IPAddress?) -> String? in
+                    guard let announced = node.metadata.annotations?[annotation], let own, IPAddress(announced) != own else {
+                        return nil
+                    }
+                    return "\(announced) for \(node.metadata.name ?? "") (InternalIP \(own))"
+                }
         }
         guard !mismatches.isEmpty else { return nil }
         return "flannel announces \(Self.list(mismatches)). Only InternalIPs are carried, so workers will not reach those pods. "
             + "Start k3s there with --flannel-iface and the interface that has the InternalIP, or restart flannel's pod there."
     }
 
+    /// A kubelet reports only one address unless it is told otherwise.
     private var dualStack: String? {
-        let ranges: [CIDR] = self.nodes.flatMap { $0.spec?.podCIDRs ?? [] }.compactMap { CIDR($0) } + self.cni.pools
-        guard ranges.contains(where: \.network.isIPv6) else { return nil }
-        return "The cluster is dual-stack, but the node network carries only IPv4. By IPv6, a worker's pods will reach no pod or "
-            + "Service on another Node, and cannot be reached from there. Keep IPv4 first in each Service's ipFamilies."
+        guard self.cni.needsIPv6Nodes, (self.nodes.flatMap(\.podCIDRs) + self.cni.pools).contains(where: \.network.isIPv6) else {
+            return nil
+        }
+        let names: [String] = self.nodes.filter { $0.internalIPv6 == nil }.compactMap(\.metadata.name)
+        guard !names.isEmpty else { return nil }
+        return "The cluster is dual stack, but these Nodes have no IPv6 InternalIP: \(Self.list(names)). Only InternalIPs are "
+            + "carried, so IPv6 will not work between them and the workers. Start each kubelet with --node-ip=IPV4,IPV6; on a "
+            + "worker, repeat gotunnelctl join."
     }
 
     /// The workers' LANs are unknown yet. `join` checks each.

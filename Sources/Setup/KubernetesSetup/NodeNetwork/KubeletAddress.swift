@@ -1,4 +1,3 @@
-import Addresses
 import FoundationEssentials
 import Provisioning
 
@@ -51,7 +50,7 @@ struct KubeletAddress: Sendable {
     var running: RunningKubelet? { self.machine.root.isEmpty ? RunningKubelet.find() : nil }
 
     /// - Parameter address: known once the daemon runs.
-    func setUp(address: @escaping @Sendable () async throws -> IPAddress) -> [Step] {
+    func setUp(address: @escaping @Sendable () async throws -> NodeIP) -> [Step] {
         guard let file else { return [] }
         return [
             .task("set the kubelet's --node-ip in \(self.machine.path(file))") { try await self.set(address(), in: file) },
@@ -63,14 +62,14 @@ struct KubeletAddress: Sendable {
     func undo() throws -> [Step] {
         guard let edit = try self.edit() else { return [] }
         let restart = Step.task("restart a kubelet that runs with the node address") {
-            guard self.running?.nodeIP?.description == edit.address else { return .unchanged }
+            guard self.running?.nodeIP?.description == edit.ipv4 else { return .unchanged }
             try await Subprocess.output(of: ["systemctl", "restart", "kubelet"])
             return .done
         }
         return try self.restoring(edit) + [restart, .remove(self.machine.path(Self.editPath))]
     }
 
-    private func set(_ address: IPAddress, in file: String) async throws -> Outcome {
+    private func set(_ address: NodeIP, in file: String) async throws -> Outcome {
         var executor = Executor(machine: self.machine, isDryRun: false, console: nil)
         if let earlier = try self.edit() {
             let current = try self.machine.text(at: file) ?? ""
@@ -97,10 +96,10 @@ struct KubeletAddress: Sendable {
     }
 
     /// Before `kubeadm join` no kubelet stays up, and the first that does reads the file.
-    private func restart(toUse address: IPAddress, from file: String) async throws -> Outcome {
+    private func restart(toUse address: NodeIP, from file: String) async throws -> Outcome {
         let isNode = self.machine.root.isEmpty && self.machine.isKubernetesNode
         guard let running else { return isNode ? .skipped("the kubelet is not running; see journalctl -u kubelet") : .unchanged }
-        guard running.nodeIP != address else { return .unchanged }
+        guard !running.uses(address) else { return .unchanged }
         try await Subprocess.output(of: ["systemctl", "restart", "kubelet"])
         guard let restarted = try await self.settledKubelet(within: isNode ? Self.startTimeout : Self.settleTime * 2) else {
             guard isNode else { return .done }
@@ -108,7 +107,7 @@ struct KubeletAddress: Sendable {
                 .unavailable,
                 "the kubelet did not come back with --node-ip=\(address); see journalctl -u kubelet, and check \(file)")
         }
-        guard restarted.nodeIP != address else { return .done }
+        guard !restarted.uses(address) else { return .done }
         throw SetupError(
             .configuration,
             "the kubelet's unit does not take KUBELET_EXTRA_ARGS from \(file); start it with --node-ip=\(address), "

@@ -13,8 +13,9 @@ struct KubeletEnvironment {
     /// The value of the last `--node-ip`, which is the one that counts.
     var nodeIP: String? { self.flag?.value.string }
 
-    /// The value for an IPv4 address. An IPv6 address stays, but comes second: the apiserver dials the first.
+    /// The value for a `NodeIP`. If that has no IPv6 address, the file's stays, but comes second.
     func nodeIP(with address: String) -> String {
+        guard !address.contains(",") else { return address }
         let ipv6 = self.nodeIP?.split(separator: ",").first { IPAddress(String($0)).map { $0.isIPv6 && !$0.isAny } == true }
         return ipv6.map { "\(address),\($0)" } ?? address
     }
@@ -80,6 +81,7 @@ struct KubeletEdit: Codable, Equatable {
     let path: String
     /// Nil if there was no file.
     let original: String?
+    /// A `NodeIP`.
     let address: String
     /// The arguments from the unit's `Environment=`, which an assignment in the file overrides, and therefore has to repeat.
     var inherited: String?
@@ -92,14 +94,19 @@ struct KubeletEdit: Codable, Equatable {
 
     var text: String { self.before.setting(self.before.nodeIP(with: self.address)) }
 
-    func isInEffect(in current: String) -> Bool {
-        KubeletEnvironment(text: current).nodeIP?.split(separator: ",").first == self.address[...]
+    var ipv4: String { String(self.address.prefix { $0 != "," }) }
+
+    func isInEffect(in current: String) -> Bool { Self.addresses(in: current).starts(with: self.address.split(separator: ",")) }
+
+    private static func addresses(in text: String) -> [Substring] {
+        KubeletEnvironment(text: text).nodeIP?.split(separator: ",") ?? []
     }
 
     /// The file without this edit, but with the operator's later ones; nil if it is to be removed.
     func undone(in current: String?) -> String? {
         guard let current else { return nil }
         guard current != self.text else { return self.original }
-        return self.isInEffect(in: current) ? KubeletEnvironment(text: current).setting(self.before.nodeIP) : current
+        return Self.addresses(in: current).first == self.ipv4[...]
+            ? KubeletEnvironment(text: current).setting(self.before.nodeIP) : current
     }
 }

@@ -116,12 +116,12 @@ package struct NodeNetworkSteps: Sendable {
     package func report(name: String) async -> Report? {
         guard let routes = try? await self.routes(), case .up(let address) = routes.state else { return nil }
         var report = Report(
-            address: address, paragraphs: [], warnings: routes.sideEffects.map { PrintableText.clean($0, limit: 400) })
+            address: address.ipv4, paragraphs: [], warnings: routes.sideEffects.map { PrintableText.clean($0, limit: 400) })
         if self.nodeIP != nil { report.paragraphs = ["It reaches the workers from \(address). Its kubelet was not changed."] }
         guard let kubelet else { return report }
         if kubelet.file == nil {
             report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: routes.apiserver)]
-        } else if self.machine.isKubernetesNode, let earlierKubelet, earlierKubelet.nodeIP != address {
+        } else if self.machine.isKubernetesNode, let earlierKubelet, !earlierKubelet.uses(address) {
             report.paragraphs = [
                 "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
                     + "  kubectl delete pods -A --field-selector spec.nodeName=\(name),spec.hostNetwork=true"
@@ -146,7 +146,7 @@ package struct NodeNetworkSteps: Sendable {
         NodeRoutes(try await AdminClient(socket: self.machine.adminSocket(of: self.existing.role)).routes())
     }
 
-    private func address() async throws -> IPAddress {
+    private func address() async throws -> NodeIP {
         let start = ContinuousClock.now
         while true {
             let state: NodeRoutes.State

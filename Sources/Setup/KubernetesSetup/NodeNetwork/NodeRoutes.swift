@@ -1,10 +1,11 @@
 import Addresses
 import AdminModel
+import Provisioning
 
 /// What a daemon's routes say about its node network. Pure.
 struct NodeRoutes {
     enum State: Equatable {
-        case up(IPAddress)
+        case up(NodeIP)
         case waiting(String)
         /// Waiting will not help.
         case refused(String)
@@ -16,17 +17,18 @@ struct NodeRoutes {
     init(_ routes: [RouteRow]) { (self.all, self.rows) = (routes, routes.filter { $0.kind == .nodeNetwork }) }
 
     var state: State {
-        guard let address = self.rows.first(where: { $0.via == "local" }).flatMap({ IPAddress($0.destination) }) else {
+        guard let address = NodeIP(self.rows.filter { $0.via == "local" }.compactMap { IPAddress($0.destination) }) else {
             guard let row = self.rows.first else { return .waiting("the daemon runs without node_network") }
             return row.state == .refused ? .refused(row.reason ?? "") : .waiting(row.reason ?? "")
         }
         // Until a server confirms it, the address is only the stored one.
-        return self.rows.first { $0.via == "tunnel" && $0.state == .offline }.map { .waiting($0.reason ?? "") } ?? .up(address)
+        return self.rows.first { $0.via == "tunnel" && $0.state == .offline && !$0.isIPv6 }.map { .waiting($0.reason ?? "") }
+            ?? .up(address)
     }
 
     /// On a worker: an apiserver's address that the device also carries, as an agent needs for the other ports.
     var apiserver: HostPort? {
-        let hosts = self.rows.filter { $0.via == "tunnel" }.compactMap { IPAddress($0.destination) }
+        let hosts = self.rows.filter { $0.via == "tunnel" && !$0.isIPv6 }.compactMap { IPAddress($0.destination) }
         let intercepted = self.all.filter { $0.kind == .intercept }.compactMap { HostPort($0.destination) }
         if let known = intercepted.first(where: { $0.address.map(hosts.contains) == true }) { return known }
         return hosts.count == 1 ? HostPort(host: .address(hosts[0]), port: 6_443) : nil

@@ -58,8 +58,10 @@ package struct Joined {
         }
         if let listen = record.directListen, listen != existing.record?.directListen {
             paragraphs.append(
-                "Another daemon of this machine has the port of direct links, so client.listen is \(listen). This worker "
-                    + "dials its neighbours, but they cannot dial it.")
+                listen.hasSuffix(":\(ClientSettings.defaultPort)")
+                    ? "Other workers can dial this one by IPv6 too: client.listen is \(listen)."
+                    : "Another daemon of this machine has the port of direct links, so client.listen is \(listen). This worker "
+                        + "dials its neighbours, but they cannot dial it.")
         }
         if let former = plan.formerName {
             paragraphs.append(

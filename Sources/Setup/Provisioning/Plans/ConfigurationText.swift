@@ -92,7 +92,7 @@ enum ConfigurationText {
                 "# The controllers to dial first. Those that join later are found automatically.",
                 "server_addrs: \(list(record.addresses))",
             ]
-            + (record.directListen.map { ["# For direct links. Another daemon has the default port.", "listen: \(quoted($0))"] }
+            + (record.directListen.map { [Self.comment(onListen: $0), "listen: \(quoted($0))"] }
                 ?? [])
         let kubernetes = """
 
@@ -153,5 +153,10 @@ enum ConfigurationText {
 
     private static func quoted(_ text: String) -> String {
         "\"\(text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("${", with: "$${"))\""
+    }
+
+    private static func comment(onListen address: String) -> String {
+        address.hasSuffix(":\(ClientSettings.defaultPort)")
+            ? "# For direct links, by IPv4 and IPv6." : "# For direct links. Another daemon has the default port."
     }
 }

@@ -1,4 +1,5 @@
 import Addresses
+import Netlink
 import Settings
 
 /// Keeps a worker off the ports of the machine's other daemons.
@@ -11,12 +12,18 @@ extension Installation {
         }
     }
 
-    /// Where a worker has to listen for direct links, if not where its configuration says.
+    /// Where a worker has to listen for direct links, if not where its configuration says. The daemon's default is IPv4 alone, so
+    /// that no upgrade opens a port on a public IPv6 address.
     func directListen(for record: SetupRecord) -> String? {
         guard self.role == .client, record.nodeNetwork != nil, record.listen == nil else { return nil }
-        guard let settings = try? self.clientSettings(in: .current(environment: [:])),
-            settings.kubernetes?.allowsDirectLinks != false, self.otherListeners.owner(of: settings.listen) != nil
-        else { return self.record?.directListen }
-        return self.otherListeners.alternative(to: settings.listen)?.description
+        let settings: ClientSettings? = try? self.clientSettings(in: .current(environment: [:]))
+        let present: HostPort = settings?.listen ?? ClientSettings.defaultListen
+        guard settings?.kubernetes?.allowsDirectLinks != false else { return self.record?.directListen }
+        var wanted: HostPort? = present
+        if present.address == .any, (try? HostNetworks.read())?.routedFamilies.contains(.ipv6) == true {
+            wanted = HostPort("[::]:\(present.port)")
+        }
+        if let taken = wanted, self.otherListeners.owner(of: taken) != nil { wanted = self.otherListeners.alternative(to: taken) }
+        return wanted == present ? self.record?.directListen : wanted?.description
     }
 }

@@ -73,7 +73,7 @@ package struct SetupRecord: Codable, Sendable, Equatable {
     package var hasWebSocketCA: Bool?
     /// The `client.listen` of a worker that the controllers dial.
     package var listen: String?
-    /// The `client.listen` for direct links, where another daemon of the machine has the default port.
+    /// The `client.listen` for direct links, on a machine with IPv6, or where another daemon has the default port.
     package var directListen: String?
     /// The servers that `readdress --server` has named. A new token keeps them.
     package var statedAddresses: [String]?

@@ -23,7 +23,8 @@ package struct PacketPath: Comparable, Sendable {
     package init(_ fitness: Fitness, isDirect: Bool, isDraining: Bool, id: Int, for packet: Packet) {
         self.tier = 3 * fitness.rawValue + (isDirect ? 0 : isDraining ? 2 : 1)
         let mixed =
-            (UInt64(truncatingIfNeeded: id) ^ (UInt64(packet.source) << 32 | UInt64(packet.destination))) &* 0x9E37_79B9_7F4A_7C15
+            (UInt64(truncatingIfNeeded: id) ^ (UInt64(packet.source.digest) << 32 | UInt64(packet.destination.digest)))
+            &* 0x9E37_79B9_7F4A_7C15
         self.weight = (mixed ^ mixed >> 29) &* 0xBF58_476D_1CE4_E5B9
     }
 

@@ -27,7 +27,7 @@ extension LinkServer {
         host: String, port: Int, inherited: CInt?, on group: any EventLoopGroup,
         firstHandler: @escaping @Sendable (OriginHandler) -> any ChannelHandler
     ) -> EventLoopFuture<any Channel> {
-        let bootstrap = ServerBootstrap(group: group)
+        var bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 4_096)
             .linkChildOptions()
@@ -36,6 +36,11 @@ extension LinkServer {
                 let origin = OriginHandler()
                 try channel.pipeline.syncOperations.addHandlers(firstHandler(origin), origin, EntryHandler(server: self))
             }
+        // So that it takes IPv4 too, whatever the sysctl bindv6only says.
+        if host == "::", inherited == nil {
+            bootstrap = bootstrap.serverChannelOption(
+                ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0)
+        }
         return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
     }
 

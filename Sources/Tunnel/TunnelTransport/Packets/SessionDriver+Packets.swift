@@ -10,6 +10,8 @@ extension SessionDriver {
         lane.send(packets, from: self, isLast: isLast)
     }
 
+    package var takesIPv6: Bool { self.peerCapabilities & HelloCapability.ipv6 != 0 }
+
     /// The session for a lane that the peer has dialled; nil while this one has no link.
     package func acceptLane() -> SessionDriver? { self.link == nil ? nil : self.makeLane().begin(beside: self) }
 
@@ -32,13 +34,13 @@ extension SessionDriver {
         guard !self.isEnded else { return PacketMetrics.shared.dropped(.noRoute, packets.count) }
         let now: Instant = self.environment.now
         // Without a link, the next one may lead to an older version.
-        let takesSegments: Bool = self.link != nil && self.peerCapabilities & HelloCapability.overlaySegments != 0
+        let capabilities: UInt64 = self.link == nil ? 0 : self.peerCapabilities
         var isWritable: Bool = self.link?.isWritable == true
         for packet in packets {
-            if takesSegments {
-                self.add(packet, now: now, isWritable: &isWritable)
-            } else {
+            if packet.needsSplitting(for: capabilities) {
                 packet.forEachSegment { self.add($0, now: now, isWritable: &isWritable) }
+            } else {
+                self.add(packet, now: now, isWritable: &isWritable)
             }
         }
         if isLast, !self.isReadingLink, !self.isPumping { self.pump() } else { self.planPump() }

@@ -1,13 +1,3 @@
-/// A protocol number of IANA.
-package struct IPProtocol: Equatable, Sendable {
-    package static let icmp = IPProtocol(number: 1)
-    package static let ipip = IPProtocol(number: 4)
-    package static let tcp = IPProtocol(number: 6)
-    package static let udp = IPProtocol(number: 17)
-
-    let number: UInt8
-}
-
 /// The fixed part of an IPv4 header (RFC 791). Lengths are in bytes.
 package struct IPv4Header: Equatable {
     package static let length: Int = 20
@@ -44,8 +34,8 @@ package struct IPv4Header: Equatable {
         self.timeToLive = fields.read()
         self.transport = IPProtocol(number: fields.read())
         _ = fields.read(UInt16.self)
-        self.source = fields.read()
-        self.destination = fields.read()
+        self.source = NodeAddress(fields.read())
+        self.destination = NodeAddress(fields.read())
     }
 
     /// With a new checksum, so the options have to be in place.
@@ -59,19 +49,11 @@ package struct IPv4Header: Equatable {
         fields.write(self.timeToLive)
         fields.write(self.transport.number)
         fields.write(UInt16(0))
-        fields.write(self.source)
-        fields.write(self.destination)
+        fields.write(self.source.number)
+        fields.write(self.destination.number)
         let checksum = InternetChecksum(.init(rebasing: bytes[offset..<offset + self.headerLength]))
         bytes.storeBytes(of: checksum.complete.bigEndian, toByteOffset: offset + Self.checksumOffset, as: UInt16.self)
     }
 
-    package var isFragment: Bool { self.flagsAndFragmentOffset & 0x3fff != 0 }
-    package var payloadLength: Int { self.totalLength - self.headerLength }
-
-    /// What UDP's and TCP's checksums begin with.
-    package var pseudoHeader: InternetChecksum {
-        var sum = InternetChecksum()
-        sum.add(Int(self.source) + Int(self.destination) + Int(self.transport.number) + self.payloadLength)
-        return sum
-    }
+    var isFragment: Bool { self.flagsAndFragmentOffset & 0x3fff != 0 }
 }

@@ -14,12 +14,19 @@ package struct OffloadHeader: Equatable {
     /// `gso_type`.
     package struct Segmentation: Equatable, Sendable {
         package static let none = Segmentation(code: 0)
-        package static let tcp = Segmentation(code: 1)
         package static let udp = Segmentation(code: 5)
-        /// TCP inside a UDP overlay; see ``OverlaySegments``.
-        package static let overlay = Segmentation(code: 0x21)
 
         fileprivate let code: UInt8
+
+        package static func tcp(isIPv6: Bool) -> Segmentation { Segmentation(code: isIPv6 ? 4 : 1) }
+
+        /// TCP inside a UDP overlay; see ``OverlaySegments``.
+        package static func overlay(isOuterIPv6: Bool = false, isInnerIPv6: Bool = false) -> Segmentation {
+            Segmentation(code: (isOuterIPv6 ? 0x40 : 0x20) | Self.tcp(isIPv6: isInnerIPv6).code)
+        }
+
+        var isOverlay: Bool { self.code & 0x60 != 0 }
+        fileprivate var outerHeaderLength: Int { self.code & 0x40 == 0 ? IPv4Header.length : IPv6Header.length }
     }
 
     package static let length: Int = 10
@@ -79,14 +86,14 @@ package struct TunnelOffloadHeader {
     /// From the header of a PACKET.
     package init(onWire header: OffloadHeader) {
         self.basic = header
-        guard header.segmentation == .overlay else { return }
-        self.outerTransportOffset = IPv4Header.length
+        guard header.segmentation.isOverlay else { return }
+        self.outerTransportOffset = header.segmentation.outerHeaderLength
         self.innerNetworkOffset = exchange(&self.basic.headerLength, with: 0)
     }
 
     package var onWire: OffloadHeader {
         var header: OffloadHeader = self.basic
-        if header.segmentation == .overlay { header.headerLength = self.innerNetworkOffset }
+        if header.segmentation.isOverlay { header.headerLength = self.innerNetworkOffset }
         return header
     }
 

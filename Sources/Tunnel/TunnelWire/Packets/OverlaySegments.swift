@@ -1,18 +1,19 @@
 /// The layout of a packet that holds several TCP segments inside VXLAN or Geneve. Offsets count from the outer IP header.
 ///
-/// The kernel describes it in a longer `virtio_net_hdr`. On the wire, the usual 10 bytes suffice: the outer UDP header is always at
-/// 20, and `hdr_len`, otherwise only a hint, is the offset of the inner IP header.
+/// The kernel describes it in a longer `virtio_net_hdr`. On the wire, the usual 10 bytes suffice: the UDP header always follows the
+/// fixed part of the outer header, and `hdr_len`, otherwise only a hint, is the offset of the inner IP header.
 struct OverlaySegments {
-    private static let udpOffset: Int = IPv4Header.length
-    /// From right after the UDP header to beyond the longest Geneve options. Each segment repeats all that precedes it.
-    private static let innerOffsets: ClosedRange<Int> = 28...320
+    /// From the UDP header alone to beyond the longest Geneve options. Each segment repeats all headers.
+    private static let encapsulationLengths: ClosedRange<Int> = 8...300
+    private static let longestInnerHeader: Int = 128
 
     private let offload: OffloadHeader
-    private let outer: IPv4Header
+    private let outer: IPHeader
     private let udp: UDPHeader
-    private let inner: IPv4Header
+    private let inner: IPHeader
     private let tcp: TCPHeader
 
+    private var udpOffset: Int { self.outer.headerLength }
     private var innerOffset: Int { self.offload.headerLength }
     private var tcpOffset: Int { self.offload.checksumStart }
     /// The length of all headers.
@@ -20,16 +21,20 @@ struct OverlaySegments {
     var segmentSize: Int { self.offload.segmentSize }
 
     /// Nil unless every offset and length agrees with the headers.
-    /// - Parameter ip: a packet whose outer header has no options and says UDP.
+    /// - Parameter ip: a packet whose outer header says UDP.
     init?(_ offload: OffloadHeader, _ ip: UnsafeRawBufferPointer) {
         guard offload.flags.subtracting(.tunnelChecksum) == .needsChecksum, offload.checksumOffset == TCPHeader.checksumOffset,
-            (Limits.smallestSegment..<0xffff).contains(offload.segmentSize), Self.innerOffsets.contains(offload.headerLength),
-            offload.headerLength.isMultiple(of: 2), let outer = IPv4Header(ip), let udp = UDPHeader(ip, at: Self.udpOffset),
-            let inner = IPv4Header(ip, at: offload.headerLength), let tcp = TCPHeader(ip, at: offload.checksumStart)
+            (Limits.smallestSegment..<0xffff).contains(offload.segmentSize), offload.headerLength.isMultiple(of: 2),
+            let outer = IPHeader(ip), outer.isPlain,
+            Self.encapsulationLengths.contains(offload.headerLength - outer.headerLength),
+            let udp = UDPHeader(ip, at: outer.headerLength), let inner = IPHeader(ip, at: offload.headerLength),
+            let tcp = TCPHeader(ip, at: offload.checksumStart)
         else { return nil }
         (self.offload, self.outer, self.udp, self.inner, self.tcp) = (offload, outer, udp, inner, tcp)
-        guard udp.totalLength == outer.payloadLength, inner.totalLength == ip.count - self.innerOffset, inner.transport == .tcp,
-            !inner.isFragment, self.tcpOffset == self.innerOffset + inner.headerLength, self.headers < ip.count
+        guard offload.segmentation == .overlay(isOuterIPv6: outer.isIPv6, isInnerIPv6: inner.isIPv6),
+            udp.totalLength == outer.payloadLength, inner.totalLength == ip.count - self.innerOffset, inner.carries(.tcp),
+            inner.headerLength <= Self.longestInnerHeader, self.tcpOffset == self.innerOffset + inner.headerLength,
+            self.headers < ip.count
         else { return nil }
     }
 
@@ -37,10 +42,8 @@ struct OverlaySegments {
     func finish(_ payload: UnsafeMutableRawBufferPointer, index: Int, isLast: Bool) {
         OffloadHeader(.none, size: 0, checksumStart: self.tcpOffset, checksumOffset: TCPHeader.checksumOffset).write(to: payload)
         let ip = UnsafeMutableRawBufferPointer(rebasing: payload[OffloadHeader.length...])
-        func rewrite(_ original: IPv4Header, at offset: Int) -> IPv4Header {
-            var header: IPv4Header = original
-            header.totalLength = ip.count - offset
-            header.identification &+= UInt16(index)
+        func rewrite(_ original: IPHeader, at offset: Int) -> IPHeader {
+            let header: IPHeader = original.resized(to: ip.count - offset, step: index)
             header.write(to: ip, at: offset)
             return header
         }
@@ -54,13 +57,13 @@ struct OverlaySegments {
         tcp.write(to: ip, at: self.tcpOffset)
 
         var udp = UDPHeader(from: self.udp.sourcePort, to: self.udp.destinationPort, totalLength: outer.payloadLength)
-        udp.write(to: ip, at: Self.udpOffset)
+        udp.write(to: ip, at: self.udpOffset)
         guard self.offload.flags.contains(.tunnelChecksum) else { return }
         // With its checksum, the TCP segment will add up to the complement of its pseudo-header, so its data need not be read.
         var sum: InternetChecksum = outer.pseudoHeader
-        sum.add(.init(rebasing: ip[Self.udpOffset..<self.tcpOffset]))
+        sum.add(.init(rebasing: ip[self.udpOffset..<self.tcpOffset]))
         sum.add(Int(~tcp.checksum))
         udp.checksum = sum.completeNonzero
-        udp.write(to: ip, at: Self.udpOffset)
+        udp.write(to: ip, at: self.udpOffset)
     }
 }

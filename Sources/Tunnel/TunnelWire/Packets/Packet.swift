@@ -1,29 +1,36 @@
 import NIOCore
 
-/// An IPv4 address as a number, because it is compared for every packet.
-package typealias NodeAddress = UInt32
-
-/// The payload of PACKET: an ``OffloadHeader``, and an IPv4 packet of the node network.
+/// The payload of PACKET: an ``OffloadHeader``, and an IP packet of the node network.
 ///
 /// That is what a TUN device with offloads reads and writes. A TCP packet can hold many segments and lack its checksum, and the
 /// receiving kernel does that work only if the packet leaves its machine.
 package struct Packet: Sendable, Equatable {
     package let payload: ByteBuffer
-    package let source: NodeAddress
-    package let destination: NodeAddress
+    package let source: PacketAddress
+    package let destination: PacketAddress
     /// The same for all packets of a connection in one direction. An overlay's source port tells its inner connections apart.
     /// FLOW_MOVE names it, so its definition is part of the protocol.
     package let flow: UInt32
-    /// Whether it holds several TCP segments inside a UDP overlay, which not every receiver takes. See `OverlaySegments`.
-    package let hasOverlaySegments: Bool
+    private let segmentation: OffloadHeader.Segmentation
 
-    /// Nil for anything but IPv4 without options, and for offloads that could change what a filter has seen.
+    /// Nil for IPv4 options and IPv6 routing headers, and for offloads that could change what a filter has seen.
     package init?(_ payload: ByteBuffer) {
         guard payload.readableBytes <= Limits.framePayload, let fields = payload.withUnsafeReadableBytes(Self.parse) else {
             return nil
         }
-        (self.source, self.destination, self.flow, self.hasOverlaySegments) = fields
+        ((self.source, self.destination), self.flow, self.segmentation) = fields
         self.payload = payload
+    }
+
+    package var isIPv6: Bool { if case .ipv6 = self.source { true } else { false } }
+
+    /// Whether it holds several TCP segments inside a UDP overlay. See `OverlaySegments`.
+    package var hasOverlaySegments: Bool { self.segmentation.isOverlay }
+
+    /// Whether it has to be split for a peer with these capabilities.
+    package func needsSplitting(for capabilities: UInt64) -> Bool {
+        let needed: UInt64 = self.segmentation == .overlay() ? HelloCapability.overlaySegments : HelloCapability.ipv6
+        return self.hasOverlaySegments && capabilities & needed == 0
     }
 
     package var frameLength: Int { Limits.frameHeader + self.payload.readableBytes }
@@ -57,39 +64,45 @@ package struct Packet: Sendable, Equatable {
         }
     }
 
-    private static func parse(_ bytes: UnsafeRawBufferPointer) -> (NodeAddress, NodeAddress, UInt32, Bool)? {
+    private static func parse(
+        _ bytes: UnsafeRawBufferPointer
+    ) -> ((PacketAddress, PacketAddress), flow: UInt32, OffloadHeader.Segmentation)? {
         guard let offload = OffloadHeader(bytes) else { return nil }
         let ip = UnsafeRawBufferPointer(rebasing: bytes[OffloadHeader.length...])
-        guard let header = IPv4Header(ip), header.headerLength == IPv4Header.length, header.totalLength == ip.count,
+        guard let header = IPHeader(ip), header.isIPv6 || header.isPlain, header.totalLength == ip.count,
             Self.isSafe(offload, for: header, ip)
         else { return nil }
         // IPIP has no ports, and the same outer addresses for all pods of two Nodes.
-        let inner: IPv4Header? = header.transport == .ipip && !header.isFragment ? IPv4Header(ip, at: IPv4Header.length) : nil
-        let flow: UInt32 = Self.flow(of: inner ?? header, in: ip, at: inner == nil ? 0 : IPv4Header.length)
-        return (header.source, header.destination, flow, offload.segmentation == .overlay)
+        let inner: IPHeader? = header.carries(.ipip) ? IPv4Header(ip, at: header.headerLength).map(IPHeader.ipv4) : nil
+        let flow: UInt32 = Self.flow(of: inner ?? header, in: ip, at: inner == nil ? 0 : header.headerLength)
+        return (header.addresses, flow, offload.segmentation)
     }
 
-    private static func flow(of header: IPv4Header, in ip: UnsafeRawBufferPointer, at offset: Int) -> UInt32 {
-        let hasPorts: Bool = !header.isFragment && (header.transport == .tcp || header.transport == .udp)
+    private static func flow(of header: IPHeader, in ip: UnsafeRawBufferPointer, at offset: Int) -> UInt32 {
         // TCP has its ports where UDP has.
+        let hasPorts: Bool = header.carries(.tcp) || header.carries(.udp)
         let transport: UDPHeader? = hasPorts ? UDPHeader(ip, at: offset + header.headerLength) : nil
         let ports: UInt64 = transport.map { UInt64($0.sourcePort) << 16 | UInt64($0.destinationPort) } ?? 0
-        let addresses: UInt64 = UInt64(header.source) << 32 | UInt64(header.destination)
-        let key: UInt64 = addresses &* 0x9E37_79B9_7F4A_7C15 ^ (ports << 8 | UInt64(header.transport.number))
+        let (source, destination): (PacketAddress, PacketAddress) = header.addresses
+        let addresses: UInt64 = UInt64(source.digest) << 32 | UInt64(destination.digest)
+        // The fragments of one IPv6 datagram need not agree on it.
+        let number: UInt8 = header.isIPv6 && header.isFragment ? IPProtocol.fragment.number : header.transport.number
+        let key: UInt64 = addresses &* 0x9E37_79B9_7F4A_7C15 ^ (ports << 8 | UInt64(number))
         return UInt32(truncatingIfNeeded: (key &* 0xBF58_476D_1CE4_E5B9) >> 32)
     }
 
     /// The kernel writes a pending checksum where the header says, and only after the source and the ports have been checked.
-    private static func isSafe(_ offload: OffloadHeader, for header: IPv4Header, _ ip: UnsafeRawBufferPointer) -> Bool {
+    private static func isSafe(_ offload: OffloadHeader, for header: IPHeader, _ ip: UnsafeRawBufferPointer) -> Bool {
         let isWhole: Bool = offload.segmentation == .none
         guard offload.needsChecksum else { return isWhole }
         guard !header.isFragment, offload.checksumStart + offload.checksumOffset + 2 <= ip.count else { return false }
-        let depth: Int = offload.checksumStart - IPv4Header.length
+        let depth: Int = offload.checksumStart - header.headerLength
         switch header.transport {
         case .tcp:
-            let isSegmentable: Bool = offload.segmentation == .tcp && offload.segmentSize >= Limits.smallestSegment
+            let isSegmentable: Bool =
+                offload.segmentation == .tcp(isIPv6: header.isIPv6) && offload.segmentSize >= Limits.smallestSegment
             return depth == 0 && offload.checksumOffset == TCPHeader.checksumOffset && (isWhole || isSegmentable)
-        case .udp where offload.segmentation == .overlay: return OverlaySegments(offload, ip) != nil
+        case .udp where offload.segmentation.isOverlay: return OverlaySegments(offload, ip) != nil
         // Further in, it is the checksum of an overlay's inner packet.
         case .udp:
             return isWhole && (depth == 0 && offload.checksumOffset == UDPHeader.checksumOffset || depth >= UDPHeader.length)

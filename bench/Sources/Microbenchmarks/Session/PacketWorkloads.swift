@@ -34,6 +34,7 @@ extension Workload {
 private final class PacketLoop: PacketLink, PacketSink {
     let pair = Pair()
     let isEnded: Bool = false
+    let takesIPv6: Bool = true
     var written: Int = 0
     private let isBatched: Bool
 

@@ -1,0 +1,76 @@
+import Addresses
+import AdminModel
+import TunnelWire
+
+extension ServerNodeNetwork {
+    /// For `gotunnelctl routes`.
+    var rows: [RouteRow] {
+        guard let table = self.routing.nodes?.current, var rows = self.nodeDevice?.rows else { return [] }
+        // The cluster may grow into the range long after the addresses were assigned.
+        if let range = self.settings.current.kubernetes?.nodeCIDR,
+            let index = rows.firstIndex(where: { $0.destination == "\(range)" && $0.reason == nil })
+        {
+            rows[index].reason = Self.overlap(of: range, withClusterOf: self.routing.watcher).map { "node_cidr \($0)" }
+        }
+        let reported = self.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
+        return rows
+            + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
+                var row = RouteRow(destination: "\(number)", kind: .nodeNetwork)
+                switch owner {
+                case .server(let name, isOnLAN: false): row.via = "server \(name)"
+                case .worker(let name):
+                    row.via = "client \(name)"
+                    if self.routing.packetCarriers(of: name).isEmpty {
+                        (row.state, row.reason) = (.offline, "its client is not linked, or has no node_network")
+                    } else if let problem = self.routing.nodes?.problem(of: name) {
+                        row.state = .offline
+                        row.reason = "on \(name): \(problem)"
+                    } else if let other = reported[name], other.node != number {
+                        row.reason = "its Node has the InternalIP \(other); start its kubelet with --node-ip=\(row.destination)"
+                    }
+                case .ordinary(let name):
+                    row.via = "ordinary Node \(name)"
+                    row.reason =
+                        self.routing.packetCarriers(of: name).isEmpty
+                        ? "the client of \(name) is not linked, so packets for it take the LAN"
+                        : self.routing.nodes?.problem(of: name).map { "on \(name): \($0)" }
+                default: return nil
+                }
+                return row
+            } + self.ipv6Rows(table)
+    }
+
+    /// Of each worker, and of the other servers that lack IPv6.
+    private func ipv6Rows(_ table: NodeTable) -> [RouteRow] {
+        guard let assignment = table.assignment, assignment.isDualStack else { return [] }
+        let reported: [String: IPAddress?] = self.routing.watcher?.withView { $0.nodes.objects.mapValues(\.internalIPv6) } ?? [:]
+        let capable: Set<ServerName> = Set(
+            self.directory.otherServers.filter { $0.record?.carriesIPv6 == true }.map(\.member.name))
+        func lacking(_ name: String, at address: IPAddress) -> RouteRow {
+            RouteRow(
+                destination: "\(address)", kind: .nodeNetwork, state: .refused,
+                reason: "\(name) is reached only by IPv4: it runs a version before 0.5.0, or gotunnelctl routes there says why")
+        }
+        return table.owners.sorted { $0.key < $1.key }.compactMap { node, owner in
+            switch owner {
+            case .server(let name, isOnLAN: true) where !capable.contains(name):
+                return assignment.ipv6Hosts[node.ip].map { lacking(name, at: $0) }
+            case .ordinary(let name) where self.routing.carriesIPv6(name) == false:
+                return assignment.ipv6Hosts[node.ip].map { lacking(name, at: $0) }
+            case .worker(let name):
+                let address: IPAddress = node.uniqueLocal.ip
+                // The row for IPv4 tells if it is offline.
+                guard let carriesIPv6 = self.routing.carriesIPv6(name) else { return nil }
+                guard carriesIPv6 else { return lacking(name, at: address) }
+                var row = RouteRow(destination: "\(address)", kind: .nodeNetwork, via: "client \(name)")
+                if let other = reported[name], other != address {
+                    row.reason =
+                        "its Node has \(other.map { "the IPv6 InternalIP \($0)" } ?? "no IPv6 InternalIP"); "
+                        + "start its kubelet with --node-ip=\(node),\(address)"
+                }
+                return row
+            default: return nil
+            }
+        }
+    }
+}

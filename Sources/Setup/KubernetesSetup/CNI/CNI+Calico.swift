@@ -1,0 +1,89 @@
+import Addresses
+
+extension CNI {
+    static let calicoMethod: String = "kubernetes-internal-ip"
+
+    /// The name of the operator's `Installation`, which would undo a change to the DaemonSet.
+    static func installation(of daemonSet: Workload) -> String? {
+        daemonSet.metadata.ownerReferences?.first { $0.kind == "Installation" }?.name
+    }
+
+    static func usesNodeAddress(calico workload: Workload) -> Bool { Self.wrongMethods(of: workload).isEmpty }
+
+    /// The variables that choose a Node's address, and that have another value than `calicoMethod`.
+    private static func wrongMethods(of workload: Workload) -> [String] {
+        let container: Workload.Container? = workload.container(Self.calicoContainer)
+        let names: [String] =
+            ["IP_AUTODETECTION_METHOD"] + (container?["IP6"]?.value == "autodetect" ? ["IP6_AUTODETECTION_METHOD"] : [])
+        return names.filter { container?[$0]?.value != Self.calicoMethod }
+    }
+
+    static func calico(_ daemonSet: Workload, installation: CalicoObject?, pools: [CalicoObject]) -> CNI {
+        let container = daemonSet.container(Self.calicoContainer)
+        var modes = pools.map(\.spec).filter { $0.disabled != true && $0.cidr?.contains(":") == false }.map {
+            [$0.ipipMode, $0.vxlanMode]
+        }
+        // Until calico-node has run, there are only the defaults for its first pool.
+        if modes.isEmpty {
+            modes = [[container?["CALICO_IPV4POOL_IPIP"]?.value ?? "Always", container?["CALICO_IPV4POOL_VXLAN"]?.value]]
+        }
+        let ranges: [String?] =
+            pools.isEmpty
+            ? [container?["CALICO_IPV4POOL_CIDR"]?.value, container?["CALICO_IPV6POOL_CIDR"]?.value]
+            : pools.filter { $0.spec.disabled != true }.map(\.spec.cidr)
+        var cni = CNI(name: "Calico", pools: ranges.compactMap { $0.flatMap { CIDR($0) } })
+        if modes.contains(where: { $0.allSatisfy(Self.isOff) }) {
+            cni.warnings.append(
+                "Calico has an IP pool without encapsulation, so its pods on workers will be out of reach. \(Self.alternative)")
+        }
+        if modes.contains(where: { !Self.isOff($0[0]) }) {
+            cni.warnings.append(Self.slowIPIP("Calico", remedy: "set ipipMode: Never and vxlanMode: Always in its IPPool"))
+        }
+        if pools.map(\.spec).contains(where: { $0.disabled != true && $0.cidr?.contains(":") == true && Self.isOff($0.vxlanMode) }
+        ) {
+            cni.warnings.append(
+                "Calico has an IPv6 pool without encapsulation, so its pods on workers will have only IPv4. Set vxlanMode: Always in that IPPool."
+            )
+        }
+        cni.setting =
+            if let name = Self.installation(of: daemonSet) {
+                Self.setting(ofOperator: name, installation?.spec.calicoNetwork)
+            } else { Self.setting(ofCalico: daemonSet) }
+        return cni
+    }
+
+    private static func setting(ofOperator name: String, _ network: CalicoObject.Spec.Network?) -> Setting? {
+        var methods: [(key: String, value: String?)] = [
+            ("nodeAddressAutodetectionV4", network?.nodeAddressAutodetectionV4?.kubernetes)
+        ]
+        if network?.nodeAddressAutodetectionV6 != nil
+            || network?.ipPools?.contains(where: { $0.cidr?.contains(":") == true }) == true
+        {
+            methods.append(("nodeAddressAutodetectionV6", network?.nodeAddressAutodetectionV6?.kubernetes))
+        }
+        let wrong: [String] = methods.filter { $0.value != "NodeInternalIP" }.map(\.key)
+        guard !wrong.isEmpty else { return nil }
+        // The operator rejects more than one method.
+        let others: String = ["firstFound", "interface", "skipInterface", "canReach", "cidrs"].map { #", "\#($0)": null"# }
+            .joined()
+        let fields: String = wrong.map { #""\#($0)": {"kubernetes": "NodeInternalIP"\#(others)}"# }.joined(separator: ", ")
+        return Setting(
+            object: "installation.operator.tigera.io/\(name)",
+            lines: wrong.map { "spec.calicoNetwork.\($0): {kubernetes: NodeInternalIP}" },
+            patch: #"{"spec": {"calicoNetwork": {\#(fields)}}}"#, patchType: "merge")
+    }
+
+    private static func setting(ofCalico daemonSet: Workload) -> Setting? {
+        let wrong: [String] = Self.wrongMethods(of: daemonSet)
+        guard !wrong.isEmpty else { return nil }
+        let lines: [String] = wrong.map { name in
+            let earlier: String? = daemonSet.container(Self.calicoContainer)?[name]?.value
+            return "env: \(name)=\(Self.calicoMethod)\(earlier.map { ", instead of \($0)" } ?? "")"
+        }
+        let variables: [String] = wrong.map { #"{"name": "\#($0)", "value": "\#(Self.calicoMethod)", "valueFrom": null}"# }
+        return Self.setting(
+            of: daemonSet, Self.calicoContainer, lines: lines, fields: #""env": [\#(variables.joined(separator: ", "))]"#)
+    }
+
+    private static func isOff(_ mode: String?) -> Bool { ["never", "off", ""].contains(mode?.lowercased() ?? "") }
+}

@@ -1,0 +1,116 @@
+/// A protocol number of IANA.
+package struct IPProtocol: Equatable, Sendable {
+    static let hopByHopOptions = IPProtocol(number: 0)
+    package static let icmp = IPProtocol(number: 1)
+    package static let ipip = IPProtocol(number: 4)
+    package static let tcp = IPProtocol(number: 6)
+    package static let udp = IPProtocol(number: 17)
+    static let routing = IPProtocol(number: 43)
+    static let fragment = IPProtocol(number: 44)
+    package static let icmpv6 = IPProtocol(number: 58)
+    package static let destinationOptions = IPProtocol(number: 60)
+
+    package let number: UInt8
+}
+
+/// The header of either family. Lengths are in bytes.
+package enum IPHeader: Equatable {
+    case ipv4(IPv4Header)
+    case ipv6(IPv6Header)
+
+    package init?(_ bytes: UnsafeRawBufferPointer, at offset: Int = 0) {
+        if let header = IPv4Header(bytes, at: offset) {
+            self = .ipv4(header)
+        } else {
+            guard let header = IPv6Header(bytes, at: offset) else { return nil }
+            self = .ipv6(header)
+        }
+    }
+
+    /// Options and extension headers have to be in place.
+    package func write(to bytes: UnsafeMutableRawBufferPointer, at offset: Int = 0) {
+        switch self {
+        case .ipv4(let header): header.write(to: bytes, at: offset)
+        case .ipv6(let header): header.write(to: bytes, at: offset)
+        }
+    }
+
+    /// The header of another part of the same data.
+    /// - Parameter step: by how many packets that follows this one, which IPv4's identification counts.
+    package func resized(to totalLength: Int, step: Int = 0) -> IPHeader {
+        switch self {
+        case .ipv4(var header):
+            header.totalLength = totalLength
+            header.identification &+= UInt16(step)
+            return .ipv4(header)
+        case .ipv6(var header):
+            header.totalLength = totalLength
+            return .ipv6(header)
+        }
+    }
+
+    /// Whether they differ only in what the kernel sets for each segment.
+    package func matches(_ other: IPHeader) -> Bool {
+        guard case .ipv4(var own) = self, case .ipv4(let header) = other else {
+            return self.resized(to: other.totalLength) == other
+        }
+        (own.totalLength, own.identification) = (header.totalLength, header.identification)
+        return own == header
+    }
+
+    package var isIPv6: Bool { if case .ipv6 = self { true } else { false } }
+
+    /// Whether it has neither options nor extension headers.
+    package var isPlain: Bool { self.headerLength == (self.isIPv6 ? IPv6Header.length : IPv4Header.length) }
+
+    package var headerLength: Int {
+        switch self {
+        case .ipv4(let header): header.headerLength
+        case .ipv6(let header): header.headerLength
+        }
+    }
+
+    package var totalLength: Int {
+        switch self {
+        case .ipv4(let header): header.totalLength
+        case .ipv6(let header): header.totalLength
+        }
+    }
+
+    package var payloadLength: Int { self.totalLength - self.headerLength }
+
+    package var transport: IPProtocol {
+        switch self {
+        case .ipv4(let header): header.transport
+        case .ipv6(let header): header.transport
+        }
+    }
+
+    var isFragment: Bool {
+        switch self {
+        case .ipv4(let header): header.isFragment
+        case .ipv6(let header): header.isFragment
+        }
+    }
+
+    /// Whether a whole datagram of that protocol follows.
+    package func carries(_ transport: IPProtocol) -> Bool { self.transport == transport && !self.isFragment }
+
+    var addresses: (source: PacketAddress, destination: PacketAddress) {
+        switch self {
+        case .ipv4(let header): (.ipv4(header.source), .ipv4(header.destination))
+        case .ipv6(let header): (.ipv6(header.source), .ipv6(header.destination))
+        }
+    }
+
+    /// What the checksums of UDP, TCP and ICMPv6 begin with.
+    package var pseudoHeader: InternetChecksum {
+        var sum = InternetChecksum()
+        switch self {
+        case .ipv4(let header): sum.add(Int(header.source.number) + Int(header.destination.number))
+        case .ipv6(let header): sum.add(header.source.sum + header.destination.sum)
+        }
+        sum.add(Int(self.transport.number) + self.payloadLength)
+        return sum
+    }
+}

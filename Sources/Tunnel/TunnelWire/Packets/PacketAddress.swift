@@ -1,0 +1,26 @@
+import Addresses
+
+/// The source or the destination of a packet.
+package enum PacketAddress: Hashable, Sendable {
+    case ipv4(NodeAddress)
+    case ipv6(IPv6Address)
+
+    package init(_ address: IPAddress) { self = IPv6Address(address).map(Self.ipv6) ?? .ipv4(address.node ?? 0) }
+
+    /// The machine that has it; nil for an unknown IPv6 address.
+    /// - Parameter hosts: the IPv6 InternalIPs of the Nodes that are no workers.
+    package func node(among hosts: [IPv6Address: NodeAddress]) -> NodeAddress? {
+        switch self {
+        case .ipv4(let address): address
+        case .ipv6(let address): address.worker ?? hosts[address]
+        }
+    }
+
+    /// For hashes that both ends of a link compute.
+    package var digest: UInt32 {
+        switch self {
+        case .ipv4(let address): address.number
+        case .ipv6(let address): UInt32(truncatingIfNeeded: address.sum)
+        }
+    }
+}
