@@ -11,8 +11,8 @@ from .commands import run
 TOKEN = "t"
 
 
-def controller_node(name: str, address: str) -> kubeapi.Object:
-    node = kubeapi.node(name, address)
+def controller_node(name: str, address: str, ipv6: str = "") -> kubeapi.Object:
+    node = kubeapi.node(name, address, ipv6)
     node["metadata"]["labels"] = {"node-role.kubernetes.io/control-plane": ""}
     return node
 

@@ -23,17 +23,20 @@ def run(place: str | Path, *lines: str) -> str:
 
 
 def has_route(host: str, text: str) -> bool:
-    return text in run(host, "ip route")
+    return text in run(host, "ip route", "ip -6 route")
 
 
 def kernel_state(host: str) -> str:
     """All that the node network may change."""
-    return run(host, "ip -4 route show table all", "ip -4 rule", "nft list ruleset")
+    ipv6 = run(host, "ip -6 route show table all", "ip -6 rule", "ip nexthop").splitlines(keepends=True)
+    # The kernel adds those of a new interface in its own time.
+    lasting = "".join(line for line in ipv6 if "fe80::" not in line and "ff00::" not in line)
+    return run(host, "ip -4 route show table all", "ip -4 rule", "nft list ruleset") + lasting
 
 
-def count_packets(place: str, hook: str, match: str) -> Callable[[], int]:
-    """Counts the IPv4 packets that match at this nftables hook from now on. Returns what reads the count."""
-    table = f"ip count{secrets.token_hex(4)}"
+def count_packets(place: str, hook: str, match: str, family: str = "ip") -> Callable[[], int]:
+    """Counts the packets that match at this nftables hook from now on. Returns what reads the count."""
+    table = f"{family} count{secrets.token_hex(4)}"
     run(place, f"nft table {table} {{ chain count {{ type filter hook {hook} priority -450 ; {match} counter ; }} ; }}")
     return lambda: int(re.findall(r"counter packets (\d+)", run(place, f"nft list table {table}"))[0])
 

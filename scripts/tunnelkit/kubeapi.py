@@ -23,10 +23,13 @@ SLICES = "/apis/discovery.k8s.io/v1/endpointslices"
 CONFIG_MAPS = "/api/v1/namespaces/kube-public/configmaps"
 
 
-def node(name: str, address: str) -> Object:
-    addresses = [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}]
+def node(name: str, address: str, ipv6: str = "") -> Object:
+    """With an IPv6 address, it is a Node of a dual-stack cluster."""
+    addresses = [{"type": "InternalIP", "address": own} for own in (address, ipv6) if own]
+    addresses.append({"type": "Hostname", "address": name})
     status = {"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}}
-    return {"metadata": {"name": name}, "status": status}
+    spec = {"spec": {"podCIDRs": ["10.244.0.0/24", "fd00:244::/64"]}} if ipv6 else {}
+    return {"metadata": {"name": name}, "status": status} | spec
 
 
 def service(name: str, cluster_ip: str) -> Object:

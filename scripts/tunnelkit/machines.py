@@ -109,8 +109,9 @@ class Machine:
     def routes(self, kind: str = "node_network") -> list[dict[str, Any]]:
         return [row for row in self.admin.get_json("/v1/routes") or [] if row["kind"] == kind]
 
-    def node_address(self) -> str:
-        return next((row["destination"] for row in self.routes() if row.get("via") == "local"), "")
+    def node_address(self, version: int = 4) -> str:
+        own = [row["destination"] for row in self.routes() if row.get("via") == "local"]
+        return next((address for address in own if (":" in address) == (version == 6)), "")
 
     def linked(self) -> list[str]:
         """The servers to which a client has a link."""

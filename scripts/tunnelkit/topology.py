@@ -12,7 +12,7 @@ INTERNET = "internet"
 """The router of every host and site that names no other."""
 SYSCTLS: list[str] = [
     "net.ipv4.ip_forward=1", "net.ipv4.conf.all.rp_filter=1", "net.bridge.bridge-nf-call-iptables=0",
-    "net.ipv6.conf.default.accept_dad=0"]
+    "net.ipv6.conf.default.accept_dad=0", "net.ipv6.conf.all.forwarding=1"]
 
 
 def lan_of(address: str) -> str:
@@ -25,6 +25,7 @@ class Topology:
 
     def __init__(self, within: Sequence[str] = (), root: Path = Path("/")) -> None:
         self.addresses: dict[str, str] = {}
+        self.ipv6_addresses: dict[str, str] = {}
         self._within, self._root = within, root
         self._namespaces: dict[str, Path] = {}
         self._lans: set[tuple[str, str]] = set()
@@ -76,9 +77,16 @@ class Topology:
                          f"netns {self.namespace(name)}")
         self._ip(name, f"address add {address}/24 dev eth0", "link set eth0 up", f"route add default via {via}")
         if ipv6:
-            via = str(ip_interface(f"{ipv6}/64").network[1])
-            self._ip(router, f"address replace {via}/64 dev {bridge} nodad")
-            self._ip(name, f"address add {ipv6}/64 dev eth0 nodad", f"route add default via {via}")
+            self.add_ipv6(name, ipv6, router)
+
+    def add_ipv6(self, name: str, address: str, router: str = INTERNET) -> None:
+        """For a host that is plugged in already. If the router is a site's, its uplink gets a route to the /64, without NAT."""
+        network = ip_interface(f"{address}/64").network
+        self.ipv6_addresses[name] = address
+        self._ip(router, f"address replace {network[1]}/64 dev {lan_of(self.addresses[name])} nodad")
+        self._ip(name, f"address add {address}/64 dev eth0 nodad", f"route add default via {network[1]}")
+        if router in self.ipv6_addresses:
+            self._ip(INTERNET, f"route replace {network} via {self.ipv6_addresses[router]}")
 
     def site(self, router: str, outside: str, uplink: str = INTERNET, **hosts: str) -> None:
         """Hosts behind NAT. The router's chain `in` of the table `nat` takes rules for port forwarding."""

@@ -72,8 +72,9 @@ class World(Topology):
         return self.machines.setdefault(name, Machine(self.directory / name, role, self.programs, self.children, launcher))
 
     def start_kubernetes(self, *controllers: str) -> None:
-        """Stand-ins for their apiservers, and for kubectl with admin.yaml."""
-        nodes = [distribution.controller_node(name, self.addresses[name]) for name in controllers]
+        """Stand-ins for their apiservers, and for kubectl with admin.yaml. A controller's IPv6 makes it dual stack."""
+        nodes = [distribution.controller_node(name, self.addresses[name], self.ipv6_addresses.get(name, ""))
+                 for name in controllers]
         for name in controllers:
             with network_namespace(name):
                 self.apis.append(distribution.start_apiserver(self.directory, [self.addresses[c] for c in controllers], nodes))
@@ -88,8 +89,8 @@ class World(Topology):
         for api in self.apis:
             api.put(path, item)
 
-    def put_node(self, name: str, address: str) -> None:
-        self.put(kubeapi.NODES, kubeapi.node(name, address))
+    def put_node(self, name: str, address: str, ipv6: str = "") -> None:
+        self.put(kubeapi.NODES, kubeapi.node(name, address, ipv6))
 
     def init(self, *controllers: str) -> None:
         self.start_kubernetes(*controllers)
@@ -132,23 +133,25 @@ class World(Topology):
         """Unlike `wait_for`, it fails at once if a process has ended by itself."""
         wait_until(what, condition, self.children, timeout, pause=0.1)
 
-    def _internal_ip(self, name: str) -> str:
-        is_worker = name in self.machines and self[name].role == "client"
-        return self[name].node_address() if is_worker else self.addresses[name]
+    def _internal_ip(self, name: str, version: int) -> str:
+        if name in self.machines and self[name].role == "client":
+            return self[name].node_address(version)
+        return (self.addresses if version == 4 else self.ipv6_addresses)[name]
 
-    def node(self, name: str) -> str:
-        """Its InternalIP."""
-        address = self._internal_ip(name)
+    def node(self, name: str, version: int = 4) -> str:
+        """Its InternalIP of that version of IP."""
+        address = self._internal_ip(name, version)
         assert address, f"{name} has no node address"
         return address
 
-    def reaches(self, source: str, target: str, port: int = TRANSFER_PORT) -> bool:
+    def reaches(self, source: str, target: str, port: int = TRANSFER_PORT, version: int = 4) -> bool:
         """Whether the target answers, and sees the source's InternalIP."""
-        own, other = self._internal_ip(source), self._internal_ip(target)
+        own, other = self._internal_ip(source, version), self._internal_ip(target, version)
         return bool(own and other) and ask(source, other, port, timeout=1) == f"{target} {own}"
 
-    def wait_until_connected(self, one: str, other: str) -> None:
-        wait_for(f"{one} and {other} reach each other", lambda: self.reaches(one, other) and self.reaches(other, one))
+    def wait_until_connected(self, one: str, other: str, version: int = 4) -> None:
+        wait_for(f"{one} and {other} reach each other by IPv{version}",
+                 lambda: self.reaches(one, other, version=version) and self.reaches(other, one, version=version))
 
     def paths(self, name: str) -> dict[str, dict[str, Any]]:
         return {row["destination"]: row for row in self[name].routes("path")}

@@ -1,10 +1,10 @@
 """The node network beside a server and a client of a release."""
 
 import pytest
-from tunnelkit.hosts import ask, transfer_from
+from tunnelkit.hosts import ask, run, transfer_from
 
-from node_network.overlay import OFF, ON, check_every_pairing
-from node_network.world import LAN, SERVERS, WORKERS, NodeWorld
+from node_network.overlay import OFF, ON, add_overlay, check_every_pairing
+from node_network.world import LAN, SERVERS, WORKERS, DualStackWorld, NodeWorld
 from support.processes import new_world
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -20,6 +20,28 @@ def test_an_overlay_in_every_pairing(versions):
         pytest.skip("this release has no node network")
     with new_world(versions.new, NodeWorld) as site:
         check_every_pairing(site, [ON, {"programs": versions.old}, OFF], "noudpcsum")
+
+
+def test_ipv6_avoids_old_machines_and_an_upgrade_opens_no_port_to_it(versions):
+    if versions.is_before_0_4:
+        pytest.skip("this release has no listener on a worker")
+    with new_world(versions.new, DualStackWorld) as site:
+        for host in (*SERVERS, *WORKERS):
+            site.start(host, programs=versions.old if host in ("c3", "w2") else versions.new)
+        for host in "c1", "c2":
+            site.wait_for_path(host, "w1")
+        site.wait_until_connected("w1", "w2")
+        site.wait("c1 names both", lambda: all(f"{old} is reached only by IPv4" in site.reasons("c1") for old in ("c3", "w2")))
+        # Its segments have to be split for them.
+        with transfer_from("w1", add_overlay(site, 1, "w1", "w2", inner=6), size=60_001) as transfer:
+            transfer.progress()
+            assert site.dropped(["c3", "w2"], "malformed") == 0
+            before = run("w2", "ss -Hltun6")
+            site.restart("w2")
+            site.wait_for_path("w1", "w2")
+            transfer.progress()
+        assert run("w2", "ss -Hltun6") == before
+        assert ask("w1", site.node("w2", 6), 22) == "ConnectionRefusedError"
 
 
 def test_an_old_server_enforces_allow_from_or_keeps_the_port_closed(versions):

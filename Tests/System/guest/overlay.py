@@ -17,7 +17,7 @@ SIZE = 1 << 20
 MTU = 1_500
 """No packet that is written singly is longer."""
 _UPLOAD_PORT, _DOWNLOAD_PORT = 5001, 5002
-_ERRORS = "IpInHdrErrors IpExtInCsumErrors UdpInCsumErrors TcpInCsumErrors"
+_ERRORS = "IpInHdrErrors IpExtInCsumErrors UdpInCsumErrors TcpInCsumErrors Ip6InHdrErrors Udp6InCsumErrors"
 _numbers = itertools.count(1)
 
 
@@ -42,7 +42,7 @@ class Counts:
     inner: float
     """The same on the VXLAN device."""
     padded: int
-    """UDP packets that have arrived with IP options."""
+    """UDP packets that have arrived with IPv4 options, or IPv6 destination options."""
 
     @property
     def path(self):
@@ -58,12 +58,13 @@ class Counts:
 def prepare(receiver):
     """The download is the last upload."""
     data = f"/run/{receiver.name}.data"
-    receiver.start("upload", "socat", "-t600", f"TCP-LISTEN:{_UPLOAD_PORT},fork", f"SYSTEM:tee {data} | sha256sum")
-    receiver.start("download", "socat", "-U", f"TCP-LISTEN:{_DOWNLOAD_PORT},fork", f"OPEN:{data},rdonly")
+    receiver.start("upload", "socat", "-t600", f"TCP6-LISTEN:{_UPLOAD_PORT},fork", f"SYSTEM:tee {data} | sha256sum")
+    receiver.start("download", "socat", "-U", f"TCP6-LISTEN:{_DOWNLOAD_PORT},fork", f"OPEN:{data},rdonly")
     receiver.run(f"""
-        nft 'table ip options {{
+        nft 'table inet options {{
             counter padded {{ }}
-            chain arrive {{ type filter hook prerouting priority -500; ip protocol udp ip hdrlength > 5 counter name padded; }}
+            chain arrive {{ type filter hook prerouting priority -500
+                ip protocol udp ip hdrlength > 5 counter name padded; ip6 nexthdr 60 counter name padded; }}
         }}'
         for port in {_UPLOAD_PORT} {_DOWNLOAD_PORT}; do until ss -Hltn sport = :$port | grep .; do sleep 1; done; done""")
 
@@ -79,14 +80,15 @@ def _length_since(before, host, device):
 
 
 def transfer(w2, receiver, address, port=8472, checksum="udpcsum", device="gotunnel0"):
-    """Up and down through a new overlay, whose packets go to `address`. Returns the `Counts` of the upload."""
+    """Up and down through a new overlay, whose packets go to `address` and carry its family. Returns the upload's `Counts`."""
     number = next(_numbers)
-    overlay, target = f"overlay{number}", f"10.244.{number}.2"
-    own = w2.run("ip -4 -brief address show gotunnel0").split()[2].removesuffix("/32")
+    overlay, version = f"overlay{number}", 6 if ":" in address else 4
+    prefix, length = (f"10.244.{number}.", "24") if version == 4 else (f"fd00:244:{number}::", "64 nodad")
+    own, target = w2.run(f"ip -{version} -brief address show gotunnel0").split()[2].partition("/")[0], f"{prefix}2"
     add = f"ip link add {overlay} up mtu 1350 type vxlan id {number} dstport {port} {checksum}"
-    w2.run(f"{add} local {own} remote {address}; ip address add 10.244.{number}.1/24 dev {overlay}")
-    receiver.run(f"""{add} local {address} remote {own}; ip address add {target}/24 dev {overlay}
-        nft reset counter ip options padded""")
+    w2.run(f"{add} local {own} remote {address}; ip address add {prefix}1/{length} dev {overlay}")
+    receiver.run(f"""{add} local {address} remote {own}; ip address add {prefix}2/{length} dev {overlay}
+        nft reset counter inet options padded""")
     data = random.randbytes(SIZE)
     digest = hashlib.sha256(data).hexdigest()
 
@@ -95,7 +97,7 @@ def transfer(w2, receiver, address, port=8472, checksum="udpcsum", device="gotun
         connection.sendall(data)
         connection.shutdown(socket.SHUT_WR)
         assert connection.recv(64).decode() == digest
-    padded = json.loads(receiver.run("nft --json list counter ip options padded"))["nftables"][1]["counter"]["packets"]
+    padded = json.loads(receiver.run("nft --json list counter inet options padded"))["nftables"][1]["counter"]["packets"]
     counts = Counts(_length_since(arrived, receiver, device), _length_since((0, 0), receiver, overlay), padded)
     # Had the large packets been dropped, TCP would have repeated their data in single segments.
     assert _statistics(w2, overlay, "tx")[0] - sent[0] < 1.5 * SIZE

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.root
 
 ADDRESSES = {"c1": "10.0.0.11", "w1": "198.19.0.1"}
 """The InternalIPs. Only the tunnel leads to either."""
+IPV6 = {"c1": "fd00:10::11", "w1": "fd6b:3e91:c427::c613:1"}
 ORDINARY = "10.0.0.21"
 """The InternalIP of a Node beside c1 that has no gotunnel."""
 PORT = 30001
@@ -38,12 +39,13 @@ COMMIT
 def nodes(guests, terminal):
     c1 = guests["c1"]
     with temporary_directory() as directory, supervised(directory) as children:
-        listed = [distribution.controller_node("c1", ADDRESSES["c1"]), kubeapi.node("w1", ADDRESSES["w1"])]
-        listed.append(kubeapi.node("n1", ORDINARY))
+        listed = [distribution.controller_node("c1", ADDRESSES["c1"], IPV6["c1"]),
+                  kubeapi.node("w1", ADDRESSES["w1"], IPV6["w1"]), kubeapi.node("n1", ORDINARY)]
         distribution.start_apiserver(directory, [ADDRESSES["c1"]], listed)
         children.start("apiserver", ["socat", f"TCP-LISTEN:6443,bind={ROUTER},fork", "TCP:127.0.0.1:6443"])
         c1.write("/usr/local/bin/kubectl", distribution.kubectl_script(directory, {"cluster.server": f"https://{ROUTER}:6443"}))
         c1.run(f"chmod +x /usr/local/bin/kubectl; touch /etc/admin.yaml; ip address add {ADDRESSES['c1']}/32 dev lo")
+        c1.run(f"ip address add {IPV6['c1']} dev lo")
         terminal.enter("w1", "gotunnelctl leave --yes")
         terminal.enter("c1", "gotunnelctl init --kubeconfig /etc/admin.yaml --yes")
         terminal.enter("c1", "gotunnelctl invite w1")
@@ -161,6 +163,15 @@ def test_an_overlay_takes_the_kernels_fastest_path_through_the_firewalls(nodes, 
     require_unsplit_segments(w2)
     assert counts.path == path, counts
     assert bool(counts.padded) == (path == "tunnel_gso_padded")
+
+
+@pytest.mark.parametrize("name", IPV6)
+def test_ipv6_takes_the_same_path(nodes, w2, report, name):
+    counts = overlay.transfer(w2, nodes[name], IPV6[name])
+    report(f"Linux {nodes[name].run('uname -r').strip()}: {counts}")
+    assert "only IPv4" not in nodes[name].run("gotunnelctl routes")
+    require_unsplit_segments(w2)
+    assert counts.path == reported_path(nodes[name]), counts
 
 
 @pytest.mark.pair("backport")

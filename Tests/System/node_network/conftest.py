@@ -17,7 +17,7 @@ def hosts(programs):
 def pair(request, programs):
     """Not set up yet. Its topology may be given as a parameter."""
     with new_world(programs, ports=()) as world:
-        yield Pair(world, getattr(request, "param", "private"))
+        yield Pair(world, getattr(request, "param", "private"), getattr(request.module, "IS_DUAL_STACK", False))
 
 
 @pytest.fixture(scope="module")

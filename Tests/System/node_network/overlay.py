@@ -1,5 +1,6 @@
 """Verified transfers inside VXLAN, between daemons that differ in how they take an overlay's segments."""
 
+import json
 from contextlib import ExitStack
 from itertools import combinations_with_replacement
 
@@ -14,13 +15,22 @@ PADDED = {"launcher": ("env", "GOTUNNEL_OVERLAY_OFFLOAD=padded")}
 DAEMONS = (*SERVERS, *WORKERS)
 
 
-def add_overlay(site, number, source, target, checksum="udpcsum"):
-    """Returns the target's address in it."""
+def add_overlay(site, number, source, target, checksum="udpcsum", outer=4, inner=4):
+    """Returns the target's address in it. `outer` and `inner` are versions of IP."""
+    prefix, length = (f"10.244.{number}.", "24") if inner == 4 else (f"fd00:244:{number}::", "64 nodad")
     for end, (host, other) in enumerate([(source, target), (target, source)], start=1):
-        ends = f"local {site.node(host)} remote {site.node(other)}"
+        ends = f"local {site.node(host, outer)} remote {site.node(other, outer)}"
         run(host, f"ip link add overlay{number} up mtu 1350 type vxlan id {number} dstport 8472 {checksum} {ends}",
-            f"ip address add 10.244.{number}.{end}/24 dev overlay{number}")
-    return f"10.244.{number}.2"
+            f"ip address add {prefix}{end}/{length} dev overlay{number}")
+    return f"{prefix}2"
+
+
+def wait_for_long_packets(site, host, device, direction):
+    def average_length():
+        counts = json.loads(run(host, f"ip -json -stats link show {device}"))[0]["stats64"][direction]
+        return counts["bytes"] / max(counts["packets"], 1)
+
+    site.wait(f"{direction} packets of {device} on {host} are longer than the MTU", lambda: average_length() > 1_500)
 
 
 def route_ordinary_node():
@@ -33,7 +43,8 @@ def route_ordinary_node():
 
 def damage(site):
     """Retransmissions would hide it from a transfer."""
-    counters = "".join(run(host, "nstat -asz IpInHdrErrors TcpInCsumErrors UdpInCsumErrors") for host in (*DAEMONS, ORDINARY))
+    names = "IpInHdrErrors Ip6InHdrErrors TcpInCsumErrors UdpInCsumErrors Udp6InCsumErrors"
+    counters = "".join(run(host, f"nstat -asz {names}") for host in (*DAEMONS, ORDINARY))
     invalid = sum(int(line.split()[1]) for line in counters.splitlines() if "Errors" in line)
     return invalid, site.dropped(DAEMONS, "malformed"), site.dropped(DAEMONS, "device")
 

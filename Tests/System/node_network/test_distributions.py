@@ -65,7 +65,8 @@ def test_init_warns_before_its_first_step(pair):
     result = pair.c1.attempt(*pair.init_arguments)
     beforehand = result.stdout.partition("\ndone ")[0]
     for words in (
-        "no node address: n1.", f"flannel announces {PUBLIC} for c1", "dual-stack", "10.0.0.99:6443 seems to be on another",
+        "no node address: n1.", f"flannel announces {PUBLIC} for c1", "no IPv6 InternalIP: c1, n1, w1.",
+        "10.0.0.99:6443 seems to be on another",
         "insecure-skip-tls-verify", "nft insert rule inet host in tcp dport 17000 accept",
     ):
         assert words in beforehand

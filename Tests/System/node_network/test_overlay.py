@@ -1,11 +1,19 @@
 """An overlay's TCP segments stay together where the kernel can do that, and are split elsewhere."""
 
-import json
-
 import pytest
 from tunnelkit.hosts import count_packets, run, transfer_from
 
-from .overlay import DAEMONS, OFF, ON, PADDED, add_overlay, check_every_pairing, damage, route_ordinary_node
+from .overlay import (
+    DAEMONS,
+    OFF,
+    ON,
+    PADDED,
+    add_overlay,
+    check_every_pairing,
+    damage,
+    route_ordinary_node,
+    wait_for_long_packets,
+)
 from .world import ORDINARY
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
@@ -29,14 +37,6 @@ def offload(site, host):
     metric = "gotunnel_node_network_offload"
     assert site[host].admin.counter(f'{metric}{{path="{path}"}}') == site[host].admin.counter(metric) == 1
     return path
-
-
-def wait_for_long_packets(site, host, device, direction):
-    def average_length():
-        counts = json.loads(run(host, f"ip -json -stats link show {device}"))[0]["stats64"][direction]
-        return counts["bytes"] / max(counts["packets"], 1)
-
-    site.wait(f"{direction} packets of {device} on {host} are longer than the MTU", lambda: average_length() > 1_500)
 
 
 def test_segments_stay_together(hosts):

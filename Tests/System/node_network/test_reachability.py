@@ -1,4 +1,4 @@
-"""What worked before `join` works after it, and after `leave`."""
+"""What worked before `join` works after it, and after `leave`, in both address families."""
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -17,11 +17,12 @@ from tunnelkit.hosts import (
     serve,
 )
 
-from .pair import INTERNAL_IPS, POD
+from .pair import HOME_GATEWAY_IPV6, HOME_IPV6, INTERNAL_IPS, POD, POD_IPV6
 from .world import HOME, HOME_GATEWAY
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
+IS_DUAL_STACK = True
 PORTS = (SSH_PORT, 53, 443, 2049, KUBELET_PORT, TRANSFER_PORT)
 HOST_PORT = 8080
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
@@ -29,10 +30,11 @@ TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 
 def record(pair):
     """Who answers on each path on which anyone does."""
+    controller = pair.internal_ip, pair.world.node("c1", 6)
     paths = [
-        *product(("w1", "pod"), (pair.internal_ip, HOME_GATEWAY), PORTS, (TCP, UDP)),
-        *product(("c1", "router"), [HOME], (*PORTS, HOST_PORT), (TCP, UDP)),
-        *product(["w1"], [POD], [HOST_PORT], (TCP, UDP)),
+        *product(("w1", "pod"), (*controller, HOME_GATEWAY, HOME_GATEWAY_IPV6), PORTS, (TCP, UDP)),
+        *product(("c1", "router"), (HOME, HOME_IPV6), (*PORTS, HOST_PORT), (TCP, UDP)),
+        *product(["w1"], (POD, POD_IPV6), [HOST_PORT], (TCP, UDP)),
     ]
     with ThreadPoolExecutor(len(paths)) as pool:
         answers = pool.map(lambda path: ask(*path, timeout=3), paths)
@@ -46,25 +48,30 @@ def test_nothing_is_lost(pair):
             serve(host, port)
     serve("pod", HOST_PORT)
     run("w1", f"""nft table ip cni {{ chain in {{ type nat hook prerouting priority -100 ;
-        meta l4proto {{ tcp, udp }} th dport {HOST_PORT} dnat to {POD} ; }} ; }}""")
+        meta l4proto {{ tcp, udp }} th dport {HOST_PORT} dnat to {POD} ; }} ; }}""",
+        f"""nft table ip6 cni {{ chain in {{ type nat hook prerouting priority -100 ;
+        meta l4proto {{ tcp, udp }} th dport {HOST_PORT} dnat to {POD_IPV6} ; }} ; }}""")
     pair.init()
     before, state = record(pair), kernel_state("w1")
     is_reachable = pair.internal_ip == pair.advertised
     assert (("pod", pair.internal_ip, SSH_PORT, TCP) in before) == is_reachable
-    assert before["router", HOME, HOST_PORT, UDP] == "pod"
+    assert (("pod", pair.world.node("c1", 6), SSH_PORT, TCP) in before) == is_reachable
+    assert before["router", HOME, HOST_PORT, UDP] == before["router", HOME_IPV6, HOST_PORT, UDP] == "pod"
 
     with connect("w1", pair.internal_ip if is_reachable else HOME_GATEWAY, TRANSFER_PORT) as older:
         older.recv(100)
-        address = pair.join()
+        pair.join()
         older.send(b"!")
         assert older.recv(1) == b"!"
     # As docs/node-network.md says of a Node in the LAN: a UDP server on an admitted port answers it from the node address.
-    assert before.items() - record(pair).items() <= {(("c1", HOME, TRANSFER_PORT, UDP), "w1")}
-    for source in "w1", "pod":
-        assert ask(source, pair.internal_ip, KUBELET_PORT) == f"c1 {address}"
-        assert ask(source, pair.internal_ip, TRANSFER_PORT, UDP) == f"c1 {address}"
-        assert (ask(source, pair.internal_ip, SSH_PORT) == "ConnectionRefusedError") != is_reachable
-    assert ask("c1", address, HOST_PORT) == f"pod {pair.internal_ip}"
+    assert before.items() - record(pair).items() <= {(("c1", home, TRANSFER_PORT, UDP), "w1") for home in (HOME, HOME_IPV6)}
+    for version in 4, 6:
+        address, controller = pair.world.node("w1", version), pair.world.node("c1", version)
+        for source in "w1", "pod":
+            assert ask(source, controller, KUBELET_PORT) == f"c1 {address}"
+            assert ask(source, controller, TRANSFER_PORT, UDP) == f"c1 {address}"
+            assert (ask(source, controller, SSH_PORT) == "ConnectionRefusedError") != is_reachable
+        assert ask("c1", address, HOST_PORT) == f"pod {controller}"
     for host in "c1", "w1":
         assert_saved_ruleset_loads(host)
 

@@ -8,6 +8,7 @@ from tunnelkit.hosts import ETCD_PORT, KUBELET_PORT, SSH_PORT, TRANSFER_PORT, ha
 SERVERS, WORKERS, ORDINARY = ("c1", "c2", "c3"), ("w1", "w2"), "n1"
 LAN = {"c1": "192.0.2.1", "c2": "192.0.2.2", "c3": "192.0.2.3", "n1": "192.0.2.4"}
 """The InternalIPs. The servers also advertise them, so the links have the destinations that the device has."""
+LAN_IPV6 = {host: f"fd00:2::1{address[-1]}" for host, address in LAN.items()}
 HOME, HOME_GATEWAY = "192.168.1.10", "192.168.1.1"
 
 
@@ -52,3 +53,19 @@ class NodeWorld(ConfiguredWorld):
     def dropped(self, hosts, reason):
         series = f'gotunnel_packets_dropped_total{{reason="{reason}"}}'
         return sum(self[host].admin.counter(series, required=True) for host in hosts)
+
+
+class DualStackWorld(NodeWorld):
+    """Only the controllers' LAN has IPv6."""
+
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        for host, address in LAN_IPV6.items():
+            self.add_ipv6(host, address)
+            self.put_node(host, LAN[host], address)
+        for host in (*LAN, *WORKERS):
+            run(host, "nft table ip6 proxy { chain forward { type filter hook forward priority 0 ; ct state invalid drop ; } ; }")
+
+    def wait_for_path(self, source, target):
+        super().wait_for_path(source, target)
+        self.wait(f"{source} reaches {target} by IPv6", partial(self.reaches, source, target, KUBELET_PORT, 6))

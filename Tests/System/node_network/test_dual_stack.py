@@ -1,0 +1,153 @@
+"""All that holds for IPv4 holds for IPv6."""
+
+import socket
+import struct
+from itertools import permutations
+
+import pytest
+from tunnelkit.hosts import (
+    KUBELET_PORT,
+    SSH_PORT,
+    TRANSFER_PORT,
+    ask,
+    assert_answers,
+    assert_saved_ruleset_loads,
+    connect,
+    count_packets,
+    has_route,
+    run,
+    transfer_from,
+)
+from tunnelkit.namespaces import network_namespace
+
+from support.doctor import doctor
+from support.processes import new_world
+
+from .overlay import DAEMONS, OFF, ON, add_overlay, damage, wait_for_long_packets
+from .world import LAN_IPV6, ORDINARY, SERVERS, WORKERS, DualStackWorld
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
+
+WORKERS_RANGE = "fd6b:3e91:c427::/96"
+
+
+@pytest.fixture(scope="module")
+def shared_site(programs):
+    with new_world(programs, DualStackWorld) as site:
+        for host in DAEMONS:
+            site.start(host)
+        site.wait_until_whole()
+        for worker in WORKERS:
+            site.put_node(worker, site.node(worker), site.node(worker, 6))
+        run(ORDINARY, f"ip route add {WORKERS_RANGE} via {LAN_IPV6['c1']}")
+        for server in SERVERS:
+            # A veth would pass pending checksums on, and nobody would verify them.
+            run(server, "ethtool -K eth0 tx off")
+        yield site
+
+
+def test_every_node_reaches_every_other_from_its_internal_ip(site):
+    """The datagrams travel as fragments."""
+    assert site.reaches(ORDINARY, "w1", version=6)
+    for source, target in *permutations(("c1", *WORKERS), 2), ("w1", ORDINARY):
+        assert_answers(source, site.node(target, 6), f"{target} {site.node(source, 6)}", TRANSFER_PORT)
+    for host in "c1", "w1":
+        assert_saved_ruleset_loads(host)
+        assert site.reasons(host).strip() == ""
+    # flanneld would choose it.
+    assert "inet6" not in run("c1", "ip address show gotunnel0")
+
+
+def test_the_filter_admits_the_same_ports(site):
+    for target in "c1", ORDINARY, "w2":
+        assert ask("w1", site.node(target, 6), SSH_PORT) == "ConnectionRefusedError"
+    assert ask("c1", site.node("w1", 6), SSH_PORT) == f"w1 {LAN_IPV6['c1']}"
+
+
+def send_raw(host, source, target, extension=b""):
+    """A datagram to an admitted port, straight into the device."""
+    udp = struct.pack("!4H", 1, TRANSFER_PORT, 8, 1)
+    addresses = b"".join(socket.inet_pton(socket.AF_INET6, address) for address in (source, target))
+    header = struct.pack("!IHBB", 6 << 28, len(extension + udp), socket.IPPROTO_ROUTING if extension else socket.IPPROTO_UDP, 64)
+    with network_namespace(host), socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as raw:
+        raw.sendto(header + addresses + extension + udp, ("gotunnel0", 0x86DD))
+
+
+def test_other_sources_and_routing_headers_are_dropped(site):
+    own, target = site.node("w1", 6), site.node("w2", 6)
+    arrived = count_packets("w2", "prerouting", "udp sport 1", "ip6")
+    forbidden, malformed = site.dropped(SERVERS, "forbidden"), site.dropped(["w1"], "malformed")
+    for source in LAN_IPV6["c1"], target, "2001:db8::1":
+        send_raw("w1", source, target)
+    # A controller has no address in the workers' range.
+    send_raw("w1", own, "fd6b:3e91:c427::192.0.2.1")
+    send_raw("w1", own, target, bytes([socket.IPPROTO_UDP, 0, 4, 0, 0, 0, 0, 0]))
+    send_raw("w1", own, target)
+    site.wait("the valid one has arrived", arrived)
+    site.wait("the others are counted", lambda: site.dropped(SERVERS, "forbidden") == forbidden + 4)
+    assert (arrived(), site.dropped(["w1"], "malformed")) == (1, malformed + 1)
+
+
+def test_routes_ping_and_doctor_show_both_families(site):
+    address = site.node("w2", 6)
+    assert {"destination": address, "kind": "node_network", "via": "client w2", "state": "ok"} in site["c1"].routes()
+    assert {WORKERS_RANGE, *LAN_IPV6.values()} <= {row["destination"] for row in site["w1"].routes() if row["via"] == "tunnel"}
+    probes = site["w1"].ctl("ping", "w2")
+    assert [probe.get("family") for probe in probes if "rtt_seconds" in probe] == [None, "IPv6"] * 3
+    assert not any(f"{address} does not answer" in line for line in doctor(site["c1"], "nodes", "--nodes"))
+    run("w2", "nft table ip6 broken { chain in { type filter hook input priority 0 ; drop ; } ; }")
+    try:
+        assert any(f"{address} does not answer" in line for line in doctor(site["c1"], "nodes", "--nodes"))
+    finally:
+        run("w2", "nft delete table ip6 broken")
+
+
+def test_a_controller_whose_server_is_killed_falls_back(site):
+    site.wait("c1 has its fallback", lambda: has_route("c1", f"{WORKERS_RANGE} via {LAN_IPV6['c2']}"))
+    with transfer_from("c1", site.node("w1", 6)) as own, transfer_from("w2", site.node("w1", 6)) as relayed:
+        site.children.kill("c1")
+        own.progress()
+        relayed.progress()
+        site.start("c1")
+        site.wait("c1 uses its device", lambda: "gotunnel0" in run("c1", f"ip route get {site.node('w1', 6)}"))
+        own.progress()
+
+
+def test_an_overlay_never_leaves_by_a_default_route(site):
+    run("w1", "ip address add 2001:db8:1::2/64 dev eth0 nodad", "ip route add default via 2001:db8:1::1")
+    site.wait("the device has given the default route up", lambda: not has_route("w1", "default dev gotunnel0"))
+    for target in site.node("w2", 6), LAN_IPV6["c1"]:
+        with connect("w1", "2001:db8:1::1", 9, socket.SOCK_DGRAM) as overlay:
+            overlay.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
+            overlay.sendto(b"other", (target, 9))
+            with pytest.raises(PermissionError):
+                overlay.sendto(b"pod", (target, 8472))
+    run("w1", "ip route delete default via 2001:db8:1::1", "ip address delete 2001:db8:1::2/64 dev eth0")
+
+
+def test_a_worker_with_ipv6_disabled_goes_on_with_ipv4(site):
+    run("w2", "sysctl -w net.ipv6.conf.all.disable_ipv6=1")
+    try:
+        site.wait("w2 says so", lambda: "only IPv4 is carried here, because IPv6 is disabled" in site.reasons("w2"))
+        site.wait("c1 says so", lambda: "w2 is reached only by IPv4" in site.reasons("c1"))
+        assert site.reaches("w1", "w2", KUBELET_PORT)
+        assert "lookup 17002" not in run("w2", "ip -6 rule")
+    finally:
+        run("w2", "sysctl -w net.ipv6.conf.all.disable_ipv6=0")
+
+
+@pytest.mark.parametrize("kind", [ON, OFF], ids=["offload", "split"])
+def test_an_overlay_of_either_family_inside_either(site, kind):
+    for host in ("c1", "w2") if kind else ():
+        site.restart(host, **kind)
+    site.wait_until_whole()
+    is_unsplit = not kind and "tx-udp_tnl-segmentation: on" in run("w1", "ethtool -k gotunnel0")
+    before = damage(site)
+    for outer, inner, target in (6, 6, "c1"), (6, 6, ORDINARY), (6, 6, "w2"), (4, 6, "w2"), (6, 4, "w2"):
+        with transfer_from("w1", add_overlay(site, 1, "w1", target, outer=outer, inner=inner), size=60_001) as transfer:
+            if is_unsplit and target != ORDINARY:
+                wait_for_long_packets(site, target, "overlay1", "rx")
+            transfer.progress()
+        for host in "w1", target:
+            run(host, "ip link delete overlay1")
+    assert damage(site) == before
