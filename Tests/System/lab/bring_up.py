@@ -2,7 +2,7 @@
 
 import hashlib
 
-from labkit import manual, probes, tunnel
+from labkit import dual_stack, manual, probes, tunnel
 from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run
 from labkit.overlay import Overlay
 
@@ -12,6 +12,8 @@ from .labs import KUBECONFIG
 
 def bring_up(lab):
     lab.boot()
+    if lab.is_dual_stack:
+        dual_stack.add_ipv6(lab)
     manual.create_cluster(lab)
     (_set_up_node_network if lab.node_network else _set_up_egress_selector)(lab)
 

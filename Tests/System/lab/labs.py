@@ -5,8 +5,8 @@ from functools import partial
 
 from labkit.calico import Calico
 from labkit.cilium import Cilium
-from labkit.flannel import Flannel
-from labkit.flanneld import Flanneld
+from labkit.flannel import DualStackFlannel, Flannel
+from labkit.flanneld import DualStackFlanneld, Flanneld
 from labkit.lab import Lab
 
 _node_network = partial(Lab, node_network=True, systemd=True)
@@ -18,6 +18,7 @@ FLANNEL = _node_network(
 CALICO = _node_network("calico", ("c1", "c2", "c3"), cni=Calico(), ordinary_node=True, existing_cluster=True)
 PATHS = _node_network("paths", ("c1",), cni=Flannel(), all_paths=True)
 KUBECONFIG = _node_network("kubeconfig", ("c1",), cni=Calico())
+DUAL_STACK = _node_network("dual-stack", ("c1", "c2", "c3"), cni=DualStackFlannel(), is_dual_stack=True)
 MIGRATION = Lab("migration", ("c1",), systemd=True, cni=Flannel())
 ADDRESS = Lab("address", ("c1", "c2", "c3"))
 NAME = Lab("name", ("c1", "c2", "c3"), endpoint="k8s-api.internal", proxy_mode="nftables", existing_cluster=True)
@@ -30,8 +31,12 @@ FLANNELD = _every_path("flanneld", cni=Flanneld())
 CILIUM = _every_path("cilium", cni=Cilium())
 CILIUM_EBPF = _every_path("cilium-ebpf", cni=Cilium(replaces_kube_proxy=True), proxy_mode="none")
 REAL_CNIS = (FLANNELD, CILIUM, CILIUM_EBPF)
+REAL_DUAL_STACK = (
+    _node_network("flanneld-dual-stack", ("c1", "c2", "c3"), cni=DualStackFlanneld(), is_dual_stack=True),
+    _node_network("cilium-dual-stack", ("c1", "c2", "c3"), cni=Cilium(has_ipv6=True), is_dual_stack=True),
+)
 
-ONLY_ON_REQUEST = (QUICK, WIREGUARD, CONFORMANCE, *REAL_CNIS)
+ONLY_ON_REQUEST = (QUICK, WIREGUARD, CONFORMANCE, *REAL_CNIS, *REAL_DUAL_STACK)
 """These run only if --lab names them: they repeat tests of the others, are a benchmark, or need more programs."""
 
 

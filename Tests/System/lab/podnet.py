@@ -37,7 +37,7 @@ class Endpoint:
     def socket(self, kind, port=0, timeout=REPLY_TIMEOUT):
         """A socket stays in the namespace that its thread was in when it was made."""
         with network_namespace(self.namespace):
-            made = socket.socket(socket.AF_INET, kind)
+            made = socket.socket(socket.AF_INET6 if ":" in self.address else socket.AF_INET, kind)
         made.settimeout(timeout)
         if port:
             made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -49,9 +49,9 @@ def host(name, address="", port=PORT):
     return Endpoint(name, Path(f"/run/netns/kl-{name}"), address, port)
 
 
-def pod(node):
+def pod(node, version=4):
     """The probe on `node`. Its namespace is the one in which its address can be bound."""
-    address = probes.pod_address(Probe(node))
+    address = probes.pod_address(Probe(node), version)
     for namespace in host_path(node, "/run/netns").iterdir():
         endpoint = Endpoint(Probe(node).name, namespace, address)
         with contextlib.suppress(OSError), endpoint.socket(UDP, PORT):
@@ -112,14 +112,15 @@ def exchange(kind, source, target, address, timeout=REPLY_TIMEOUT):
         raise LabError(f"{'TCP' if kind == TCP else 'UDP'} {route}: {error}") from None
 
 
-def resolve(kind, source, name, timeout=REPLY_TIMEOUT):
-    """The address of `name` in the cluster's DNS. Like a resolver, it uses a new socket for each query."""
+def resolve(kind, source, name, timeout=REPLY_TIMEOUT, server=CLUSTER_DNS):
+    """The address of `name` in the cluster's DNS, of `server`'s family. Like a resolver, it uses a new socket for each query."""
+    family, record, length = (socket.AF_INET6, 28, 16) if ":" in server else (socket.AF_INET, 1, 4)
     identifier = os.urandom(2)
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
-    query = identifier + struct.pack("!5H", 0x0100, 1, 0, 0, 0) + labels + struct.pack("!BHH", 0, 1, 1)
+    query = identifier + struct.pack("!5H", 0x0100, 1, 0, 0, 0) + labels + struct.pack("!BHH", 0, record, 1)
     try:
         with source.socket(kind, timeout=timeout) as resolver:
-            resolver.connect((CLUSTER_DNS, 53))
+            resolver.connect((server, 53))
             if kind == UDP:
                 resolver.send(query)
                 answer = resolver.recv(512)
@@ -131,7 +132,7 @@ def resolve(kind, source, name, timeout=REPLY_TIMEOUT):
         raise LabError(f"DNS over {'TCP' if kind == TCP else 'UDP'} from {source.name}: {error}") from None
     assert answer[:2] == identifier
     assert answer[6:8] == b"\0\1", f"{source.name} got no single address for {name}: {answer!r}"
-    return socket.inet_ntoa(answer[-4:])
+    return socket.inet_ntop(family, answer[-length:])
 
 
 def time_query(source, timeout):

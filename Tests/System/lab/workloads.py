@@ -37,7 +37,8 @@ def _service(node):
         "apiVersion": "v1",
         "kind": "Service",
         "metadata": {"name": f"echo-{node}"},
-        "spec": {"type": "NodePort", "selector": {"probe": Probe(node).name}, "ports": ports},
+        "spec": {"type": "NodePort", "ipFamilyPolicy": "PreferDualStack",
+                 "selector": {"probe": Probe(node).name}, "ports": ports},
     }
 
 

@@ -34,6 +34,7 @@ WantedBy=multi-user.target
 class Cilium:
     replaces_kube_proxy: bool = False
     """With bpf.masquerade, and so with eBPF host routing."""
+    has_ipv6: bool = False
 
     def settings(self) -> dict[str, str]:
         """The Helm chart's defaults, but for what needs the operator or Envoy."""
@@ -41,7 +42,7 @@ class Cilium:
         return {
             "routing-mode": "tunnel",
             "tunnel-protocol": "vxlan",
-            "enable-ipv6": "false",
+            "enable-ipv6": json.dumps(self.has_ipv6),
             "ipam": "kubernetes",
             "enable-l7-proxy": "false",
             "kube-proxy-replacement": uses_ebpf,

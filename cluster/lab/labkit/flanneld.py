@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from .flannel import NAMESPACE, Flannel
+from .flannel import NAMESPACE, DualStackFlannel, Flannel
 from .lab import CACHE, SOURCES, given_programs, kubectl
 from .overlay import service_account
 
@@ -41,3 +41,7 @@ class Flanneld(Flannel):
 
     def reconcile(self) -> None:
         kubectl("-n", NAMESPACE, "rollout", "status", f"daemonset/{self.agent[1]}")
+
+
+class DualStackFlanneld(Flanneld, DualStackFlannel):
+    pass

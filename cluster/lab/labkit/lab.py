@@ -10,7 +10,7 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -171,8 +171,15 @@ def main_pid(host: str, unit: str) -> str:
     return run(host, "systemctl", "show", "--property=MainPID", "--value", unit).strip()
 
 
-def internal_ip(node: dict[str, Any]) -> str:
-    return str(next(entry["address"] for entry in node["status"]["addresses"] if entry["type"] == "InternalIP"))
+def internal_ip(node: dict[str, Any], version: int = 4) -> str:
+    return of_version((entry["address"] for entry in node["status"]["addresses"] if entry["type"] == "InternalIP"), version)
+
+
+def of_version(addresses: Iterable[str], version: int) -> str:
+    """The first address or range of that version of IP."""
+    found = [address for address in addresses if (":" in address) == (version == 6)]
+    expect(found, f"there is no IPv{version} address")
+    return found[0]
 
 
 class CNI(Protocol):
@@ -218,6 +225,8 @@ class Lab:
     all_paths: bool = False
     """Whether n1 has gotunnel, w3 is a neighbour of w1, and w4 is dialled."""
     cni: CNI | None = None
+    is_dual_stack: bool = False
+    """See dual_stack.py."""
     has_specs: bool = False
     """Whether the Nodes have the images of Kubernetes' own tests."""
     after_boot: Callable[[], object] | None = None
@@ -241,6 +250,7 @@ class Lab:
         os.environ["KUBELAB_ORDINARY_NODE"] = "yes" if ORDINARY_NODE in self.all_nodes else ""
         os.environ["KUBELAB_EXTRA_WORKERS"] = "yes" if self.all_paths else ""
         os.environ["KUBELAB_CNI"] = "none" if self.cni else "bridge"
+        os.environ["KUBELAB_DUAL_STACK"] = "yes" if self.is_dual_stack else ""
         images = self.cni.images() if self.cni else []
         if self.has_specs:
             check = subprocess.run([SOURCES / "cluster/lab/make-specs", "--check"], capture_output=True, text=True, check=False)

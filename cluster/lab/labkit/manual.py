@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Callable, Iterable
 
-from . import packages
+from . import dual_stack, packages
 from .lab import DIRECTORY, SOURCES, Lab, Result, at_terminal, expect, get, kubectl, kubelab, run, shell, wait_for
 
 KUBEADM_TIMEOUT = 900
@@ -75,13 +75,17 @@ def create_cluster(lab: Lab) -> None:
         lab.cni.reconcile()
 
 
+def _ipv6_option(lab: Lab, host: str) -> str:
+    return f" --advertise '[{dual_stack.public_address(host)}]'" if lab.is_dual_stack else ""
+
+
 def set_up_controllers(lab: Lab, observer: Observer | None = None) -> None:
-    invitation = _invitation(_succeed("c1", init_command(lab), observer))
+    invitation = _invitation(_succeed("c1", init_command(lab) + _ipv6_option(lab, "c1"), observer))
     for host in lab.controllers[1:]:
         # kubeadm would give the flag to a controller that does not have the file.
         has_selector = not (lab.existing_cluster or lab.node_network)
         expect(("egress" in cluster_configuration()) == has_selector, f"kubeadm-config is wrong before {host} joins")
-        _succeed(host, quick_start(host, "gotunnelctl join").replace("STRING", invitation), observer)
+        _succeed(host, quick_start(host, "gotunnelctl join").replace("STRING", invitation) + _ipv6_option(lab, host), observer)
     if not lab.existing_cluster:
         kubelab("init-others", timeout=KUBEADM_TIMEOUT).output()
 

@@ -20,16 +20,16 @@ class Peer:
     name: str
     endpoint: str
     """The address at which it sends and receives VXLAN."""
-    pods: ipaddress.IPv4Network
+    pods: ipaddress.IPv4Network | ipaddress.IPv6Network
 
     @property
-    def gateway(self) -> ipaddress.IPv4Address:
+    def gateway(self) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
         """The address of its VXLAN device."""
         return self.pods.network_address
 
     @property
     def mac(self) -> str:
-        return "02:00:" + self.gateway.packed.hex(":")
+        return "02:00:" + self.gateway.packed[:8][-4:].hex(":")
 
 
 def daemon_set(namespace: str, name: str, labels: dict[str, str], container: dict[str, Any]) -> dict[str, Any]:
@@ -64,14 +64,14 @@ def field_variable(name: str, path: str) -> dict[str, Any]:
     return {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
 
 
-def set_rules(node: str, rules: str, hooks: dict[str, str]) -> None:
+def set_rules(node: str, rules: str, hooks: dict[str, str], program: str = "iptables") -> None:
     """Replaces the chains that `rules` declares. `hooks` maps an iptables command that ends in a jump to its table."""
-    run(node, "iptables-restore", "--noflush", stdin=rules)
-    adding = [f"iptables -t {table} -C {hook[3:]} 2> /dev/null || iptables -t {table} {hook}" for hook, table in hooks.items()]
+    run(node, f"{program}-restore", "--noflush", stdin=rules)
+    adding = [f"{program} -t {table} -C {hook[3:]} 2> /dev/null || {program} -t {table} {hook}" for hook, table in hooks.items()]
     shell(node, "\n".join(adding))
 
 
-def _nodes_with_ranges() -> list[dict[str, Any]]:
+def nodes_with_ranges() -> list[dict[str, Any]]:
     nodes: list[dict[str, Any]] = get("nodes")["items"]
     return nodes if all("podCIDR" in node["spec"] for node in nodes) else []
 
@@ -80,6 +80,7 @@ class Overlay(ABC):
     """VXLAN between all Nodes, with static neighbours and routes."""
 
     device: str
+    mtu: int = MTU
     vni: int
     port: int
     agent: tuple[str, str]
@@ -133,26 +134,25 @@ class Overlay(ABC):
                 internal_ip(node) if uses_internal_ip else self.detect_address(node["metadata"]["name"]),
                 ipaddress.IPv4Network(self.pod_range(node)),
             )
-            for node in wait_for("each Node has a podCIDR", _nodes_with_ranges)
+            for node in wait_for("each Node has a podCIDR", nodes_with_ranges)
         ]
 
     def reconcile(self) -> None:
         peers = self.peers()
         for own in peers:
             others = [peer for peer in peers if peer != own]
-            self._connect(own, others)
+            self.connect(self.device, own, others)
             self.program(own, others)
 
-    def _connect(self, own: Peer, others: list[Peer]) -> None:
-        device = self.device
+    def connect(self, device: str, own: Peer, others: list[Peer]) -> None:
         parent = json.loads(run(own.name, "ip", "-json", "address", "show", "to", own.endpoint))
         link = next(link["ifname"] for link in parent if "ifname" in link)
         script = f"""
             if ! ip -details link show {device} 2> /dev/null | grep -q 'local {own.endpoint} '; then
                 ip link delete {device} 2> /dev/null || true
-                ip link add {device} address {own.mac} mtu {MTU} up \\
+                ip link add {device} address {own.mac} mtu {self.mtu} up \\
                     type vxlan id {self.vni} local {own.endpoint} dev {link} dstport {self.port} nolearning
-                ip address add {own.gateway}/32 dev {device}
+                ip address add {own.gateway} dev {device}
             fi
         """
         for peer in others:

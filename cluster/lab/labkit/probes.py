@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-from .lab import HOME, SOURCES, Lab, expect, get, host_path, kubectl, kubelab, manifest, shell, wait_for
+from .lab import HOME, SOURCES, Lab, expect, get, host_path, kubectl, kubelab, manifest, of_version, shell, wait_for
 
 WHO_AM_I = """
 account=/var/run/secrets/kubernetes.io/serviceaccount
@@ -95,8 +95,8 @@ def _ready_endpoints() -> set[str]:
     }
 
 
-def pod_address(probe: Probe) -> str:
-    return str(get("pod", probe.name)["status"]["podIP"])
+def pod_address(probe: Probe, version: int = 4) -> str:
+    return of_version((entry["ip"] for entry in get("pod", probe.name)["status"]["podIPs"]), version)
 
 
 def cluster_address(probe: Probe) -> str:
