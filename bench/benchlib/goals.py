@@ -54,6 +54,7 @@ def _goals() -> tuple[Goal, ...]:
         Goal("bulk down, long path, to plain TCP", "long_mbit", 0.9, 0.7, at_least=True),
         Goal("packets, clean path, to wireguard-go", "packets1_mbit", 2, 1.5, at_least=True),
         Goal("VXLAN, clean path, to wireguard-go", "overlay_controller_mbit", 2, 2, at_least=True),
+        Goal("IPv6 in VXLAN, to IPv4", "dualstack_mbit", 0.9, 0.9, at_least=True),
         # Without loss both tunnels fill the line, and their headers decide.
         *(Goal(f"pods' downloads, {loss} % loss, to wireguard-go", f"podloss{loss}_mbit", 1, 0.95, at_least=True)
           for loss in pod_loss.LOSS_PERCENTS),
