@@ -1,3 +1,4 @@
+import Addresses
 import Support
 import Testing
 import TunnelSession
@@ -26,35 +27,37 @@ import TunnelWire
     @Test(arguments: [Introduction.Verdict.denied(.unknown), .granted(key: [2])])
     mutating func oneServerThatDisagreesEndsThePair(verdict: Introduction.Verdict) {
         self.table.apply([self.answer(), self.answer(verdict), self.answer()], now: self.now)
-        #expect(self.table.granted == [])
+        #expect(self.table.granted?.workers == [])
         #expect(self.table.pairs[2]?.status.state == .denied)
     }
 
-    @Test(arguments: [(1, false, true), (1, true, true), (3, false, true), (3, true, false)] as [(NodeAddress, Bool, Bool)])
-    mutating func onlyTheHigherAddressDiscardsItsLinkIfBothHaveDialled(own: NodeAddress, isUp: Bool, isUsed: Bool) {
-        let link: Pair.Link = isUp ? .up(since: self.now) : .dialling
-        self.table.own = own
-        self.table.pairs[2]?.link = link
-        let verdict: Bool = self.table.dialSucceeded(2, key: [1], now: self.now)
-        #expect(verdict == isUsed)
-        #expect(self.table.pairs[2]?.link == link)
-    }
-
-    @Test mutating func aLinkWithAnOutdatedKeyIsDiscardedAndDialledAgain() {
-        self.table.pairs[2]?.link = .dialling
-        self.table.apply([self.answer(.granted(key: [2]))], now: self.now)
-        let isUsed: Bool = self.table.dialSucceeded(2, key: [1], now: self.now)
-        #expect(!isUsed)
-        #expect(self.table.pairs[2]?.due != nil)
-        #expect(self.table.pairs[2]?.status.problem == "its introduction has changed")
-    }
-
     @Test(arguments: [1, 3] as [NodeAddress])
-    mutating func aNewLinkReplacesOneFromTheOtherEndOnlyAtTheHigherAddress(own: NodeAddress) {
+    mutating func ofLinksFromOppositeEndsOnlyTheHigherAddressClosesItsOwn(own: NodeAddress) {
         self.table.own = own
-        #expect(self.table.closes(.acceptor, for: .acceptor, with: 2))
-        #expect(self.table.closes(.dialer, for: .acceptor, with: 2) == (own == 3))
-        #expect(self.table.closes(.acceptor, for: .dialer, with: 2) == (own == 3))
+        func closed(_ old: SessionSide, _ new: SessionSide) -> String? {
+            self.table.duplicate(of: ("old", old), and: ("new", new), with: 2)
+        }
+        let verdicts = [closed(.acceptor, .acceptor), closed(.dialer, .acceptor), closed(.acceptor, .dialer)]
+        #expect(verdicts == (own == 3 ? ["old", "old", "new"] : ["old", nil, nil]))
+    }
+
+    @Test func aStrangerIsGivenUpUntilSomethingChangesButAWorkerThatWasThereIsNot() throws {
+        var pair = try #require(self.table.pairs[2])
+        pair.record.linked(at: .loopback)
+        for _ in 0..<5 { for address in [IPAddress.any, .loopback] { pair.record.strangerAnswered(at: address, "stranger") } }
+        let later = self.now + PairTable.lifetime
+        #expect([IPAddress.any, .loopback].map { pair.record.bar(on: $0, now: later) } == ["stranger", nil])
+        pair.retrySoon(now: later)
+        #expect(pair.record.bar(on: .any, now: later) == nil)
+    }
+
+    @Test func alternativesAreDialledAgainOnlyAfterTrafficThatPaysForIt() {
+        var record = DialRecord()
+        let candidates = [DialScope.Candidate(address: .any, port: 1), .init(address: .loopback, port: 1, isPreferred: true)]
+        let counts = [(0, 0), (1, 9 << 20), (100, 1_000), (1_000, 9 << 20)].map { seconds, sent in
+            record.takeAlternatives({ candidates }, sent: sent, now: self.now + .seconds(seconds)).count
+        }
+        #expect(counts == [2, 0, 1, 2])
     }
 
     @Test mutating func oneServerTurnsDirectLinksOff() {

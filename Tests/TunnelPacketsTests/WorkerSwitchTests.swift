@@ -1,4 +1,5 @@
 import Addresses
+import Support
 import Testing
 import TunnelPackets
 import TunnelWire
@@ -42,7 +43,7 @@ import TunnelWire
         let (direct, server) = (Recorder(), Recorder())
         direct.takesIPv6 = false
         let worker = WorkerSwitch(device: Recorder())
-        (worker.carriers, worker.directLinks) = ([(server, [7])], [2: direct])
+        (worker.carriers, worker.directLinks) = ([(server, [7])], [2: .init(direct)])
         let ipv6 = try self.echo(from: NodeAddress(1).uniqueLocal, to: NodeAddress(2).uniqueLocal)
         worker.send([packet(to: 2), ipv6])
         #expect((direct.runs, server.runs) == ([[packet(to: 2)]], [[ipv6]]))
@@ -53,12 +54,52 @@ import TunnelWire
         let server = Recorder()
         let worker = WorkerSwitch(device: Recorder())
         worker.carriers = [(server, [7])]
-        worker.directLinks = [2: direct]
+        worker.directLinks = [2: .init(direct)]
         worker.send([packet(to: 2), packet(to: 3)])
         direct.fitness = .silent
         worker.send([packet(to: 2)])
         #expect(direct.runs == [[packet(to: 2)]])
         #expect(server.runs == [[packet(to: 3)], [packet(to: 2)]])
+    }
+
+    @Test func aLinkThatIsNotChosenIsTheLastResort() {
+        let (direct, server) = (Recorder(), Recorder())
+        let worker = WorkerSwitch(device: Recorder())
+        (worker.carriers, worker.directLinks) = ([(server, [7])], [2: .init(direct, isChosen: false)])
+        worker.send([packet(to: 2)])
+        server.fitness = .silent
+        worker.send([packet(to: 2, length: 21)])
+        #expect((server.runs, direct.runs) == ([[packet(to: 2)]], [[packet(to: 2, length: 21)]]))
+    }
+
+    @Test func aHoldDelaysBothDirectionsAndLosesNothing() {
+        let (device, server) = (Recorder(), Recorder())
+        let worker = WorkerSwitch(device: device)
+        (worker.address, worker.carriers) = (1, [(server, [7])])
+        func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
+        #expect([worker.hold(now: at(0)), worker.hold(now: at(0))] == [true, false])
+        worker.send([packet(from: 1, to: 2)])
+        worker.receive([packet(from: 2, to: 1)])
+        #expect(device.runs.isEmpty && server.runs.isEmpty)
+        worker.release(now: at(100))
+        #expect([worker.hold(now: at(999)), worker.hold(now: at(1_000))] == [false, true])
+        #expect((server.runs, device.runs) == ([[packet(from: 1, to: 2)]], [[packet(from: 2, to: 1)]]))
+    }
+
+    @Test(arguments: [
+        PairSignal.probe(serial: 1), .echo(serial: 1, bytes: 2, clock: 3), .preferred, .offer(port: 1), .answer(port: 2),
+        .start(port: 3),
+    ])
+    func aSignalNeverPassesTheDevice(signal: PairSignal) throws {
+        let (device, server) = (Recorder(), Recorder())
+        let worker = WorkerSwitch(device: device)
+        var heard: [PairSignal] = []
+        (worker.address, worker.carriers) = (1, [(server, [7])])
+        worker.onSignal = { signal, _ in heard.append(signal) }
+        worker.send([try #require(signal.packet(from: 1, to: 2))])
+        worker.receive([packet(from: 2, to: 1), try #require(signal.packet(from: 2, to: 1))])
+        #expect(heard == [signal])
+        #expect((server.runs, device.runs) == ([], [[packet(from: 2, to: 1)]]))
     }
 
     @Test func aControllersOwnLinkIsTakenWhileItAnswers() {

@@ -19,8 +19,8 @@ import TunnelWire
         AuthenticationKey(tokenID: "0000000\(worker)", revealed: Array(repeating: worker, count: 32))
     }
 
-    private static func locator(behind router: UInt8) -> Locator {
-        var locator = Locator(port: 17_100, locals: [.init(address: 0xC0A8_010A, prefixLength: 24)])
+    private static func locator(behind router: UInt8, subnet: Int = 1) -> Locator {
+        var locator = Locator(port: 17_100, locals: [.init(address: 0xC0A8_000A + UInt32(subnet) << 8, prefixLength: 24)])
         locator.observed = [203, 0, 113, router]
         return locator
     }
@@ -73,6 +73,15 @@ import TunnelWire
         #expect(self.table.stale == ["w1"])
         self.table.forget("w1")
         #expect(self.table.count == 1)
+    }
+
+    @Test func theSubnetsOfASiteAreNeighboursUntilItIsLarge() {
+        var index = SiteIndex()
+        for number in 1...33 { _ = index.set(Self.locator(behind: 1, subnet: number % 3), of: "w\(number)") }
+        #expect(index.neighbours(of: "w1").count == 32)
+        let told = index.set(Self.locator(behind: 1, subnet: 0), of: "w34")
+        #expect(Set(told).count == 34)
+        #expect(index.neighbours(of: "w1").count == 10)
     }
 
     @Test func inALargeSiteNeighboursAreBoundedAndMutual() {

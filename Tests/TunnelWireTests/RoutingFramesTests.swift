@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import ClusterCore
 import NIOCore
@@ -12,7 +13,10 @@ import TunnelWire
             address: 4, name: "w2", verdict: .granted(key: Array(repeating: 7, count: 32)), locator: locator, isNeighbour: true)
         let (ipv6, ipv6Bytes) = (NodeAddress(9).uniqueLocal, "fd6b3e91c4270000 0000000000000009")
         let dualStack = Locator(port: 1, locals: [], ipv6: [ipv6])
+        var detailed = Introductions(isEnabled: true)
+        (detailed.observedPort, detailed.networks) = (7, NetworkPreferences(avoided: [try #require(CIDR("::/0"))]))
         let messages: [(ControlMessage, UInt8, String)] = [
+            (.introductions(detailed), 0xB3, "05 0000 0007 0000 0001 04 3a3a2f30"),
             // What is new follows all that version 0.4.0 reads.
             (.paths(PathReport(locator: dualStack)), 0xB2, "05 0001 00 00 0000 0000 11 01 " + ipv6Bytes),
             (

@@ -43,6 +43,9 @@ package enum PacketCheck {
                 return "the checksum would overwrite an address or a port"
             }
         }
+        if let signal = PairSignal(packet), signal.packet(from: 1, to: 2).flatMap(PairSignal.init) != signal {
+            return "a signal changes"
+        }
         var frame = packet.frame()
         frame.moveReaderIndex(forwardBy: Limits.frameHeader)
         guard Packet(frame) == packet else { return "it changes on its way" }

@@ -93,7 +93,7 @@ package enum Tables {
 
     package static func routes(_ rows: [RouteRow]) -> Table {
         var table = Table([.init("DESTINATION"), .init("KIND"), .init("VIA"), .init("STATE"), .init("REASON")])
-        for row in rows { table.add([row.destination, row.kind.rawValue, row.via ?? "", row.state.rawValue, row.reason ?? ""]) }
+        for row in rows { table.add([row.destination, row.kind.rawValue, row.via ?? "", row.state.rawValue, row.note ?? ""]) }
         return table
     }
 

@@ -44,11 +44,14 @@ package struct PingProbe: Codable, Sendable, Equatable {
     package var reason: String?
     /// Between two workers: why the path is not direct.
     package var relayReason: String?
+    /// If it is direct: the other worker's address that is in use, and why.
+    package var address: String?
+    package var choice: String?
     /// `IPv6` for an echo of that family; left out otherwise.
     package var family: String?
 
     private enum CodingKeys: String, CodingKey {
-        case path, rttSeconds, reason, relayReason, family
+        case path, rttSeconds, reason, relayReason, address, choice, family
     }
 
     package init(path: [String], rttSeconds: Double?, reason: String?) {

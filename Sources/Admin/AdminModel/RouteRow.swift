@@ -31,8 +31,11 @@ package struct RouteRow: Codable, Sendable, Equatable {
     package var reason: String?
     /// What to do about a worker that cannot be dialled; left out otherwise.
     package var remedy: String?
+    /// On a worker, for a direct path: the other worker's address that is in use, and why. Left out otherwise.
+    package var address: String?
+    package var choice: String?
 
-    enum CodingKeys: String, CodingKey { case destination, kind, via, state, reason, remedy }
+    enum CodingKeys: String, CodingKey { case destination, kind, via, state, reason, remedy, address, choice }
 
     package init(destination: String, kind: Kind, via: String? = nil, state: State = .ok, reason: String? = nil) {
         self.destination = destination
@@ -52,6 +55,9 @@ extension RouteRow {
 }
 
 extension RouteRow {
+    /// For a table.
+    package var note: String? { self.reason ?? self.address.map { "at \($0): \(self.choice ?? "")" } }
+
     /// Of a row of the node network.
     package var isIPv6: Bool { self.destination.contains(":") }
 }

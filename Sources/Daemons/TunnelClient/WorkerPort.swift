@@ -14,6 +14,7 @@ package final class WorkerPort: LinkHost {
     /// What authenticates other workers, by name.
     private struct PairKeys: DialerKeys {
         let keys = Live<[String: AuthenticationKey]>([:])
+        let expectsStrangers: Bool = true
 
         func key(for dialer: Hello) -> AuthenticationKey? { dialer.isRequestLink ? nil : self.keys.current[dialer.name] }
     }
@@ -44,6 +45,8 @@ package final class WorkerPort: LinkHost {
     private let pairKeys = PairKeys()
     private var state: State = .closed
     private var isWanted: Bool = false
+    /// Nil until it has been opened.
+    private(set) var server: LinkServer?
 
     init(
         at address: HostPort, provider: TLSProviderName, environment: TransportEnvironment, inherited: InheritedSockets?,
@@ -159,12 +162,12 @@ package final class WorkerPort: LinkHost {
             let credentials = LinkCredentials(
                 tls: try .acceptor(certificate, trust: nil, provider: self.provider), certificate: certificate.fingerprint,
                 authenticator: Authenticator(tokens: try TokenRing([], for: .directLink, using: &rng)))
-            // Not counted, because the alerts mean clients, and other sites with the same LAN addresses are refused routinely.
             let server = LinkServer(
                 party: Self.party, credentials: credentials, gate: HandshakeGate(limit: 256),
                 loops: [eventLoop], hosts: [NIOLoopBound(self, eventLoop: eventLoop)],
                 observer: HandshakeLog(logger: self.logger),
                 metrics: TransportMetrics(), keys: self.pairKeys)
+            self.server = server
             let socket: InheritedSockets.Entry? = self.inherited?.take(
                 .worker, at: try? SocketAddress(ipAddress: host, port: self.address.port))
             return server.bind(

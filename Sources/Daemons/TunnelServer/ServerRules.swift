@@ -14,6 +14,7 @@ struct ServerRules: Sendable {
     var direct: [CIDR]
     /// Nil if the cluster settings do not say.
     var directLinks: Bool?
+    var networks: NetworkPreferences
     var maximumClients: Int
     var streamsPerTarget: Int
     /// Where mapped ports listen.
@@ -39,6 +40,7 @@ struct ServerRules: Sendable {
         self.tokens = tokens
         self.direct = settings.egress?.direct ?? []
         self.directLinks = cluster.directLinks
+        self.networks = cluster.networks ?? NetworkPreferences()
         self.maximumClients = settings.limits.clients
         self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
         self.bind = BindPolicy(settings.exposures, cluster: cluster.allowBind)

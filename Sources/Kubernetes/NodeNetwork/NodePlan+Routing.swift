@@ -24,6 +24,11 @@ extension NodePlan {
     /// The mark with which `NodeRules` sends a worker's packet into the device.
     var mark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
 
+    /// The mark of the sockets with which a worker dials other workers. They bypass the tables of the device.
+    package static func linkMark(_ intercept: InterceptSettings) -> UInt32 {
+        intercept.mark >= .max - 1 ? .max - 2 : intercept.mark + 2
+    }
+
     /// The ranges are in the main table too, where routing daemons and operators look for them.
     /// - Parameter nextHop: for the routes that a fallback is to replace.
     func routes(through interface: UInt32, nextHop: UInt32? = nil) -> [Route] {
@@ -71,6 +76,8 @@ extension NodePlan {
             rules += Self.selectors(ports.union([Self.dnsPort]).map { $0...$0 }).map {
                 RoutingRule(priority: self.priorities.exemptions, action: skip, destinationPorts: $0)
             }
+            rules.append(
+                RoutingRule(priority: self.priorities.exemptions, action: skip, mark: Self.linkMark(self.intercept), mask: .max))
             rules += (self.family == .ipv4 ? self.sourcelessRules : []) + self.hostRules
         }
         // A VPN's table would hide the main one.

@@ -211,7 +211,7 @@ struct NodeRules {
         known += [[.transport(.tcp), .tcpAcknowledgement, .return], [.unanswered, .goto("new_to_hosts")]]
         self.add(.init("into_device", [[.mergeMark(self.plan.mark, keeping: NodePlan.kubeProxyMark)]]))
         self.add(.init("new_to_hosts", new.map { $0 + [enter] }))
-        self.add(.init("to_hosts", known))
+        self.add(.init("to_hosts", [[.mark(NodePlan.linkMark(self.plan.intercept)), .return]] + known))
         self.add(.init("output", .route, .output, priority: -95, entry))
         self.add(.init("from_pods", .filter, .prerouting, priority: -95, entry))
     }

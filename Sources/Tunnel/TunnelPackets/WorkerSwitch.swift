@@ -1,10 +1,32 @@
+import NIOCore
+import Support
 import TunnelTransport
 import TunnelWire
 
 /// Moves a worker's packets between its device and its sessions. Bound to the event loop.
 package final class WorkerSwitch {
+    /// What has passed between this worker and one other Node.
+    package struct Traffic: Equatable {
+        /// In both directions.
+        package var packets: Int = 0
+        package var sentBytes: Int = 0
+        package var receivedBytes: Int = 0
+        /// Some went through a server because the chosen direct link did not answer.
+        package var hasFailedOver: Bool = false
+    }
+
+    package struct DirectRoute {
+        let link: any PacketLink
+        /// If not, it is used only while no server answers.
+        let isChosen: Bool
+
+        package init(_ link: any PacketLink, isChosen: Bool = true) { (self.link, self.isChosen) = (link, isChosen) }
+    }
+
     /// A scan of `node_cidr` must not fill the memory.
     private static let trafficLimit: Int = 1_024
+    /// In bytes.
+    private static let holdLimit: Int = 4 << 20
 
     package var address: NodeAddress?
     /// Nil unless the cluster is dual stack.
@@ -14,54 +36,91 @@ package final class WorkerSwitch {
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
     package var carriers: [(link: any PacketLink, own: [NodeAddress])] = []
     /// By the other worker's address.
-    package var directLinks: [NodeAddress: any PacketLink] = [:]
+    package var directLinks: [NodeAddress: DirectRoute] = [:]
     /// Called for the first packet since `takeTraffic`. Without it, nothing is counted.
     package var onTraffic: (() -> Void)?
+    /// Gets the signals of other workers that come through a server.
+    package var onSignal: ((PairSignal, _ from: NodeAddress) -> Void)?
     /// Sees the packets that go to the device.
     package var monitor: ((Packet) -> Void)?
-    private var traffic: [NodeAddress: Int] = [:]
+    private var traffic: [NodeAddress: Traffic] = [:]
+    private var heldSince: Instant?
+    private var nextHold: Instant = .distantPast
+    private var held: (outgoing: [Packet], incoming: [Packet], bytes: Int) = ([], [], 0)
     private let device: any PacketSink
 
     package init(device: any PacketSink) { self.device = device }
 
-    /// The packets to and from each address since the last call, except those of the linked servers' machines.
-    package func takeTraffic() -> [NodeAddress: Int] { exchange(&self.traffic, with: [:]) }
+    /// By address, since the last call; not that of the linked servers' machines.
+    package func takeTraffic() -> [NodeAddress: Traffic] { exchange(&self.traffic, with: [:]) }
+
+    // MARK: Sending
 
     package func send(_ packets: [Packet]) {
-        packets.forEachRun { first, run, isLast in
+        guard self.heldSince == nil else { return self.held.outgoing.append(contentsOf: self.copiesToHold(packets[...])) }
+        // A pod must not speak for this daemon.
+        (packets.contains(where: \.isSignal) ? packets.filter { !$0.isSignal } : packets).forEachRun { first, run, isLast in
             guard let node = first.destination.node(among: self.ipv6Hosts) else {
                 return PacketMetrics.shared.dropped(.noRoute, run.count)
             }
-            self.count(run.count, for: node)
-            self.choice(for: first, to: node).send(run, isLast: isLast)
+            let (choice, hasFailedOver): (LinkChoice, Bool) = self.choice(for: first, to: node)
+            self.count(run, for: node) {
+                $0.sentBytes += $1
+                if hasFailedOver { $0.hasFailedOver = true }
+            }
+            choice.send(run, isLast: isLast)
         }
     }
 
     /// The link that the packet would take now.
     package func link(for packet: Packet) -> (any PacketLink)? {
-        packet.destination.node(among: self.ipv6Hosts).flatMap { self.choice(for: packet, to: $0).link }
+        packet.destination.node(among: self.ipv6Hosts).flatMap { self.choice(for: packet, to: $0).choice.link }
     }
 
-    private func choice(for packet: Packet, to node: NodeAddress) -> LinkChoice {
+    /// The link with a server that the packet would take without a direct link.
+    package func carrier(for packet: Packet) -> (any PacketLink)? {
         var choice = LinkChoice(for: packet)
-        choice.offer(self.directLinks[node], isDirect: true)
-        if choice.isReady { return choice }
-        for (link, own) in self.carriers { choice.offer(link, isDirect: own.contains(node)) }
-        return choice
+        for (link, _) in self.carriers { choice.offer(link, isDirect: false) }
+        return choice.link
     }
 
-    /// - Parameter worker: the other end of a direct link, which may send only from its own addresses; nil for a server.
-    package func receive(_ packets: [Packet], from worker: NodeAddress? = nil) {
+    private func choice(for packet: Packet, to node: NodeAddress) -> (choice: LinkChoice, hasFailedOver: Bool) {
+        var choice = LinkChoice(for: packet)
+        let direct: DirectRoute? = self.directLinks[node]
+        if direct?.isChosen == true { choice.offer(direct?.link, isDirect: true) }
+        if choice.isReady { return (choice, false) }
+        let hasFailedOver: Bool = choice.link != nil
+        for (link, own) in self.carriers { choice.offer(link, isDirect: own.contains(node)) }
+        if direct?.isChosen == false, !choice.isReady { choice.offer(direct?.link, isDirect: true) }
+        return (choice, hasFailedOver)
+    }
+
+    // MARK: Receiving
+
+    /// - Parameters:
+    ///   - worker: the other end of a direct link, which may send only from its own addresses; nil for a server.
+    ///   - onSignal: in place of the property, for a direct link.
+    package func receive(_ packets: [Packet], from worker: NodeAddress? = nil, onSignal: ((PairSignal) -> Void)? = nil) {
         packets.forEachRun { first, run, _ in
             let sender: NodeAddress? = first.source.node(among: self.ipv6Hosts)
             // The machine forwards packets, so any other destination would open its own network to the sender.
             guard self.isOwn(first.destination), worker == nil || sender == worker else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
             }
-            if let sender { self.count(run.count, for: sender) }
-            if let monitor { run.forEach(monitor) }
-            self.device.write(run)
+            guard run.contains(where: \.isSignal) else { return self.deliver(run, from: sender) }
+            self.deliver(run.filter { !$0.isSignal }[...], from: sender)
+            guard let sender else { return }
+            for signal in run.compactMap(PairSignal.init) {
+                if worker == nil { self.onSignal?(signal, sender) } else { onSignal?(signal) }
+            }
         }
+    }
+
+    private func deliver(_ run: ArraySlice<Packet>, from sender: NodeAddress?) {
+        guard !run.isEmpty else { return }
+        if let sender { self.count(run, for: sender) { $0.receivedBytes += $1 } }
+        if let monitor { run.forEach(monitor) }
+        if self.heldSince == nil { self.device.write(run) } else { self.held.incoming.append(contentsOf: self.copiesToHold(run)) }
     }
 
     private func isOwn(_ destination: PacketAddress) -> Bool {
@@ -71,10 +130,41 @@ package final class WorkerSwitch {
         }
     }
 
-    private func count(_ packets: Int, for address: NodeAddress) {
+    private func count(_ run: ArraySlice<Packet>, for address: NodeAddress, add: (inout Traffic, _ bytes: Int) -> Void) {
         guard let onTraffic, self.traffic.count < Self.trafficLimit, !self.carriers.contains(where: { $0.own.contains(address) })
         else { return }
         if self.traffic.isEmpty { onTraffic() }
-        self.traffic[address, default: 0] += packets
+        var traffic: Traffic = self.traffic[address] ?? Traffic()
+        traffic.packets += run.count
+        add(&traffic, run.reduce(0) { $0 + $1.payload.readableBytes })
+        self.traffic[address] = traffic
+    }
+
+    // MARK: Holding
+
+    /// Keeps all packets from passing the device, in either direction, until `release`.
+    /// - Returns: false if it is too soon. Holds take at most a tenth of the time, however many links ask for one.
+    package func hold(now: Instant) -> Bool {
+        guard self.heldSince == nil, now >= self.nextHold else { return false }
+        self.heldSince = now
+        return true
+    }
+
+    package func release(now: Instant) {
+        guard let since = self.heldSince.take() else { return }
+        self.nextHold = now + (now - since) * 9
+        let (outgoing, incoming, _) = exchange(&self.held, with: ([], [], 0))
+        if !incoming.isEmpty { self.device.write(incoming[...]) }
+        self.send(outgoing)
+    }
+
+    /// Without the larger buffers that they were read into.
+    private func copiesToHold(_ packets: ArraySlice<Packet>) -> [Packet] {
+        guard self.held.bytes < Self.holdLimit else {
+            PacketMetrics.shared.dropped(.queueFull, packets.count)
+            return []
+        }
+        self.held.bytes += packets.reduce(0) { $0 + $1.payload.readableBytes }
+        return packets.compactMap { Packet(ByteBuffer(bytes: $0.payload.readableBytesView)) }
     }
 }

@@ -25,7 +25,8 @@ struct Heartbeat: Sendable {
 
     private let side: SessionSide
     private let configured: (interval: Duration, idleInterval: Duration, timeout: Duration, isAnnounced: Bool)
-    private var interval = Duration.zero
+    private let takesSlower: Bool
+    private(set) var interval = Duration.zero
     private var timeout = Duration.zero
     private var isAnnouncementOwed = false
     private(set) var lastHeard: Instant
@@ -42,6 +43,7 @@ struct Heartbeat: Sendable {
 
     init(_ configuration: SessionConfiguration, side: SessionSide = .dialer, now: Instant) {
         self.side = side
+        self.takesSlower = configuration.takesSlowerHeartbeat
         self.configured = (
             configuration.heartbeatInterval, configuration.idleHeartbeatInterval, configuration.heartbeatTimeout,
             configuration.announcesHeartbeat
@@ -69,8 +71,9 @@ struct Heartbeat: Sendable {
 
     /// Keeps to the peer's timing on this link. The timeout only grows: a peer that wants a shorter one enforces it itself.
     mutating func adopt(_ timing: HeartbeatTiming) {
+        let shortest: Duration = self.takesSlower ? self.configured.interval : Self.shortestInterval
         self.setTiming(
-            interval: max(Self.shortestInterval, .milliseconds(timing.intervalMilliseconds)),
+            interval: max(shortest, .milliseconds(timing.intervalMilliseconds)),
             timeout: max(self.configured.timeout, min(.milliseconds(timing.timeoutMilliseconds), Self.longestTimeout)))
     }
 

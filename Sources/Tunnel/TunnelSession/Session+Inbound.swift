@@ -57,7 +57,9 @@ extension Session {
             self.unsequenced.pongReceived(mark: mark)
             if self.deliveredBytes > before { self.noteDelivery(since: before, now: now) }
         case .heartbeat:
-            if self.side == .acceptor { self.heartbeat.adopt(try HeartbeatTiming(reading: &payload)) }
+            if self.side == .acceptor || self.configuration.takesSlowerHeartbeat {
+                self.heartbeat.adopt(try HeartbeatTiming(reading: &payload))
+            }
         case .quickAck:
             self.acks.quicken(now: now)
         case .close:

@@ -40,6 +40,8 @@ package struct SessionConfiguration: Sendable {
     package var heartbeatTimeout: Duration = .seconds(4)
     /// Whether the peer is asked to keep to this end's heartbeat timing.
     package var announcesHeartbeat = false
+    /// Whether both ends keep to the slower of their timings, as two workers do. Otherwise the dialer decides.
+    package var takesSlowerHeartbeat: Bool = false
     /// How long the session waits for a new link.
     package var resumeWindow: Duration = .seconds(30)
     /// What a stream may send per turn while others wait: with its header, one full TLS record.

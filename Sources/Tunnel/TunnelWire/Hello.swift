@@ -106,6 +106,8 @@ package enum HelloCapability {
     package static let laneLink: UInt64 = 4_096
     /// The sender takes IPv6 packets, and ``OverlaySegments`` of either family inside either.
     package static let ipv6: UInt64 = 8_192
+    /// The sender keeps several direct links with one worker, and understands ``PairSignal``.
+    package static let pairSignals: UInt64 = 16_384
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

@@ -1,3 +1,4 @@
+import Addresses
 import NIOCore
 
 /// PATHS: the workers that a client wants to be introduced to, and how it reaches each. It replaces the client's earlier one.
@@ -119,6 +120,10 @@ package struct Introductions: WirePayload, Equatable {
     /// Whether the cluster allows this client direct links.
     package let isEnabled: Bool
     package let workers: [Introduction]
+    /// Of the cluster settings. New in version 0.5.0, like the following.
+    package var networks = NetworkPreferences()
+    /// The port from which the server sees the client's link come; 0 if it does not say.
+    package var observedPort: UInt16 = 0
 
     package init(isEnabled: Bool, workers: [Introduction] = []) {
         self.isEnabled = isEnabled
@@ -128,9 +133,13 @@ package struct Introductions: WirePayload, Equatable {
     package func write(into buffer: inout ByteBuffer) {
         let locators: [Locator] = self.workers.compactMap(\.locator)
         let hasExtensions: Bool = locators.contains(where: \.hasExtension)
-        buffer.writeMultipleIntegers(UInt8(flags: self.isEnabled, hasExtensions), UInt16(self.workers.count))
+        let hasDetails: Bool = !self.networks.isEmpty || self.observedPort != 0
+        buffer.writeMultipleIntegers(UInt8(flags: self.isEnabled, hasExtensions, hasDetails), UInt16(self.workers.count))
         for worker in self.workers { worker.write(into: &buffer) }
         for locator in locators where hasExtensions { locator.writeExtension(into: &buffer) }
+        guard hasDetails else { return }
+        buffer.writeInteger(self.observedPort)
+        for networks in [self.networks.preferred, self.networks.avoided] { buffer.writeWireHosts(networks.map(\.description)) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -139,5 +148,11 @@ package struct Introductions: WirePayload, Equatable {
         for _ in 0..<(try buffer.readWireCount("introductions")) { workers.append(try Introduction(reading: &buffer)) }
         for index in workers.indices where flags & 2 != 0 { try workers[index].locator?.readExtension(from: &buffer) }
         self.init(isEnabled: flags & 1 != 0, workers: workers)
+        guard flags & 4 != 0 else { return }
+        self.observedPort = try buffer.readWire(UInt16.self, "observed port")
+        let (preferred, avoided): ([String], [String]) = (
+            try buffer.readWireHosts("networks"), try buffer.readWireHosts("networks")
+        )
+        self.networks = NetworkPreferences(preferred: preferred.compactMap { CIDR($0) }, avoided: avoided.compactMap { CIDR($0) })
     }
 }

@@ -6,7 +6,7 @@ extension ServerDecoder {
         let example = "/etc/gotunnel/kubeconfig"
         let path = section.file("kubeconfig", example, isPrivate: true, context)
         if !section.has("kubeconfig") {
-            report.problem(section.line, section.keyPath("kubeconfig"), "it is missing", "write kubeconfig: \(example)")
+            section.report.problem(section.line, section.keyPath("kubeconfig"), "it is missing", "write kubeconfig: \(example)")
         }
         let settings = ServerKubernetesSettings(
             kubeconfig: path ?? "", intercept: InterceptSettings(section),
@@ -61,9 +61,27 @@ extension ClientDecoder {
         node.kubelet = section.value("kubelet", .address("127.0.0.1:10250")) ?? node.kubelet
         node.nodeNetwork = NodeNetworkSettings(section)
         node.allowsDirectLinks = section.value("direct_links", .boolean) ?? true
+        node.networks = NetworkPreferences(section) ?? NetworkPreferences()
         node.podCIDRs = section.list("pod_cidrs", .cidr)?.map(\.value) ?? []
         section.finish()
         return node
+    }
+}
+
+extension NetworkPreferences {
+    /// Nil without either key.
+    init?(_ section: Section) {
+        let lists: [[CIDR]?] = ["prefer_networks", "avoid_networks"].map { key in
+            let networks: [CIDR]? = section.list(key, .cidr)?.map(\.value)
+            if networks?.count ?? 0 > Self.limit {
+                section.report.problem(
+                    section.line(of: key), section.keyPath(key), "it has more than \(Self.limit) entries", "write larger networks"
+                )
+            }
+            return networks
+        }
+        guard lists.contains(where: { $0 != nil }) else { return nil }
+        self.init(preferred: lists[0] ?? [], avoided: lists[1] ?? [])
     }
 }
 

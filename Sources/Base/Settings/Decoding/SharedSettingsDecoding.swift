@@ -1,3 +1,5 @@
+import Addresses
+
 extension SharedSettings {
     /// Bytes of text that the cluster stores.
     package static let sizeLimit = 256 << 10
@@ -47,6 +49,7 @@ extension SharedSettings {
             self.nodePorts = ports
             self.directLinks = kubernetes.value("direct_links", .boolean)
             self.podPorts = kubernetes.value("pod_ports", .boolean)
+            self.networks = NetworkPreferences(kubernetes)
             kubernetes.finish()
         }
         section.finish()

@@ -81,6 +81,8 @@ package struct ClientKubernetesSettings: Sendable, Equatable {
     /// Where this node's pods have their addresses, if the CNI does not use the Node's podCIDR.
     package var podCIDRs: [CIDR] = []
     package var allowsDirectLinks: Bool = true
+    /// For direct links. They go before those of the cluster settings.
+    package var networks = NetworkPreferences()
     package var nodeNetwork = NodeNetworkSettings()
 
     package init() {}

@@ -15,6 +15,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var directLinks: Bool?
     /// `kubernetes.pod_ports`, which versions before 0.5.0 reject.
     package var podPorts: Bool?
+    /// `kubernetes.prefer_networks` and `avoid_networks`, likewise. Nil without either key.
+    package var networks: NetworkPreferences?
 
     package init() {}
 

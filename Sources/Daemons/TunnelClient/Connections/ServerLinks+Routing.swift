@@ -51,7 +51,7 @@ extension ServerLinks {
         if let proxy = self.dialer.proxy.url { links.append(proxy.address) }
         device.set(
             .worker(
-                linkPorts: Set(links.map(\.port)).union(self.direct?.ports ?? []), linkAddresses: Set(links.compactMap(\.address))
+                linkPorts: Set(links.map(\.port)), linkAddresses: Set(links.compactMap(\.address))
             ))
     }
 

@@ -2,59 +2,60 @@ import Identity
 import NIOCore
 import TunnelTransport
 
-/// Tries the candidates of another worker in turn.
+/// Dials another worker.
 struct DirectDialer {
     struct Link {
         let dialed: DialedLink
-        /// For `SessionDriver.dialLane`.
-        let dialLane: (@escaping (DialedLink?) -> Void) -> Void
+        /// For `SessionDriver.dialLane`; nil if no second connection can be made.
+        let dialLane: ((@escaping (DialedLink?) -> Void) -> Void)?
     }
 
     let party: LocalParty
     let tls: TLSContext
     let eventLoop: any EventLoop
+    /// Keeps the links out of the device.
+    let mark: UInt32
     /// The handshakes share the event loop with all of this worker's traffic.
     private let limiter = DialLimiter(8)
 
-    init(party: LocalParty, tls: TLSContext, eventLoop: any EventLoop) {
-        self.party = party
-        self.tls = tls
-        self.eventLoop = eventLoop
+    init(party: LocalParty, tls: TLSContext, mark: UInt32, eventLoop: any EventLoop) {
+        (self.party, self.tls, self.mark, self.eventLoop) = (party, tls, mark, eventLoop)
     }
 
-    /// `completion` gets the link, or else why each candidate has failed.
+    /// - Parameter servers: the way by which this worker dials its servers.
+    func uplink(for candidate: DialScope.Candidate, like servers: Uplink) -> Uplink {
+        var uplink: Uplink = candidate.isLocal ? Uplink() : servers
+        uplink.mark = self.mark
+        return uplink
+    }
+
     func dial(
-        _ candidates: ArraySlice<DialScope.Candidate>, key: [UInt8], uplink: Uplink, failures: [String] = [],
-        completion: @escaping (Link?, _ failures: [String]) -> Void
+        _ candidate: DialScope.Candidate, key: [UInt8], uplink: Uplink, by open: SimultaneousOpen? = nil,
+        completion: @escaping (Result<Link, HandshakeError>) -> Void
     ) {
-        guard let candidate = candidates.first else { return completion(nil, failures) }
         var dialer = LinkDialer(
             eventLoop: self.eventLoop, tls: self.tls, party: self.party, credential: .token(AuthenticationKey(pairKey: key)),
             pins: CertificatePins([]), connectTimeout: .seconds(2))
-        dialer.limiter = self.limiter
-        if !candidate.isOnLink { dialer.uplink = uplink }
-        let (host, port): (String, Int) = ("\(candidate.address.host)", candidate.address.port)
+        // The other end of a simultaneous open does not wait.
+        (dialer.limiter, dialer.connector) = (open == nil ? self.limiter : nil, open)
+        dialer.uplink = self.uplink(for: candidate, like: uplink)
+        let (host, port): (String, Int) = ("\(candidate.address)", candidate.port)
         dialer.dial(host: host, port: port) { [dialer] result in
-            switch result {
-            case .success(let dialed):
-                let ticket: ResumeTicket? = SessionSecret(dialed.welcome.secret).map {
-                    ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: $0)
-                }
-                let link = Link(dialed: dialed) { completion in
-                    guard let ticket else { return completion(nil) }
-                    dialer.dialLane(host: host, port: port, ticket: ticket) { completion(try? $0.get()) }
-                }
-                completion(link, failures)
-            case .failure(let error):
-                let failure: String = "\(candidate.address): \(Self.explain(error))"
-                self.dial(
-                    candidates.dropFirst(), key: key, uplink: uplink, failures: failures + [failure], completion: completion)
-            }
+            completion(
+                result.map { dialed in
+                    guard open == nil, let secret = SessionSecret(dialed.welcome.secret) else {
+                        return Link(dialed: dialed, dialLane: nil)
+                    }
+                    let ticket = ResumeTicket(server: dialed.peer.instance, session: dialed.welcome.session, secret: secret)
+                    return Link(dialed: dialed) { completion in
+                        dialer.dialLane(host: host, port: port, ticket: ticket) { completion(try? $0.get()) }
+                    }
+                })
         }
     }
 
     /// The handshake's own messages speak of servers and tokens.
-    private static func explain(_ error: HandshakeError) -> String {
+    static func explain(_ error: HandshakeError) -> String {
         if error.isConnectFailure || error.failure == .timeout { return error.detail }
         return error.failure == .authentication ? "another machine answers, or it has no introduction" : "the handshake failed"
     }

@@ -1,4 +1,5 @@
 import Identity
+import Support
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -12,9 +13,30 @@ final class DirectSession: SessionDelegate {
     /// An acceptor sends these in its WELCOME, and a lane presents them.
     let id: WireID
     let secret: SessionSecret
-    var onEnd: ((_ reason: String) -> Void)?
+    /// Whether the other worker has version 0.5.0 or later.
+    let takesSignals: Bool
+    let since: Instant = .now
+    /// Nil until the link is attached.
+    var addresses: AddressPair?
+    /// Whether it leaves by another interface than the links with the servers, and so needs a `LoopTest`.
+    var mayLoop: Bool = false
+    var isBeingTested: Bool = false
+    /// It has been found free of a loop at least once.
+    var isUsable: Bool = false
+    var isPreferredHere: Bool = false
+    var isPreferredThere: Bool = false
+    /// When it last carried packets, roughly.
+    var lastUsed: Instant = .now
+    var hasReceived: Bool = false
+    var onEnd: ((SessionEnd) -> Void)?
+    var onRoundTrip: ((Duration) -> Void)?
+    private(set) var roundTrip: Duration?
 
-    init(side: SessionSide, key: [UInt8], configuration: SessionConfiguration, environment: TransportEnvironment) {
+    init(side: SessionSide, key: [UInt8], peer: Hello, configuration own: SessionConfiguration, environment: TransportEnvironment)
+    {
+        var configuration: SessionConfiguration = own
+        (configuration.announcesHeartbeat, configuration.takesSlowerHeartbeat) = (true, true)
+        self.takesSignals = peer.capabilities & HelloCapability.pairSignals != 0
         self.driver = SessionDriver(side: side, configuration: configuration, environment: environment)
         self.side = side
         self.key = key
@@ -25,9 +47,10 @@ final class DirectSession: SessionDelegate {
     }
 
     /// Does not call `onEnd`.
-    func close(_ reason: String) {
+    func close(_ reason: String, code: CloseCode = .shutdown) {
         self.onEnd = nil
-        self.driver.end(.closedHere(.shutdown, reason))
+        self.onRoundTrip = nil
+        self.driver.end(.closedHere(code, reason))
     }
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
@@ -38,5 +61,11 @@ final class DirectSession: SessionDelegate {
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) { session.end(.closedHere(.shutdown, "\(cause)")) }
 
-    func session(_ session: SessionDriver, ended end: SessionEnd) { self.onEnd.take()?("\(end)") }
+    func session(_ session: SessionDriver, ended end: SessionEnd) { self.onEnd.take()?(end) }
+
+    func session(_ session: SessionDriver, heartbeat: HeartbeatReport) {
+        guard let roundTrip = heartbeat.roundTrip else { return }
+        self.roundTrip = roundTrip
+        self.onRoundTrip?(roundTrip)
+    }
 }

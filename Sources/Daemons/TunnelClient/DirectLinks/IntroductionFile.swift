@@ -48,14 +48,14 @@ final class IntroductionFile: Sendable {
     func confirm() { self.confirmedHour.withLock { $0 = Timestamp.now().wholeSeconds / 3_600 } }
 
     /// Nil if there are none to use. The servers know all that it holds, so a damaged file is no error.
-    func load() -> [Introduction]? {
+    func load() -> Introductions? {
         do {
             guard let stored = try self.file?.load(mayBeEmpty: true, hint: "it will be replaced") else { return nil }
             self.document.replace(with: stored)
             self.confirmedHour.withLock { $0 = stored.confirmedHour }
             var payload = ByteBuffer(bytes: stored.introductions)
             return stored.worker == self.worker && self.age < PairTable.lifetime
-                ? try Introductions(reading: &payload).workers : nil
+                ? try Introductions(reading: &payload) : nil
         } catch {
             self.logger.warning("cannot load the introductions for direct links", metadata: ["reason": "\(error)"])
             return nil
@@ -63,9 +63,9 @@ final class IntroductionFile: Sendable {
     }
 
     /// In the background. Nil removes the file.
-    func save(_ introductions: [Introduction]?) {
+    func save(_ introductions: Introductions?) {
         let new: Document? = introductions.map {
-            let payload: ByteBuffer = Introductions(isEnabled: true, workers: $0).payload()
+            let payload: ByteBuffer = $0.payload()
             return Document(
                 worker: self.worker, confirmedHour: self.confirmedHour.withLock { $0 },
                 introductions: Data(payload.readableBytesView))

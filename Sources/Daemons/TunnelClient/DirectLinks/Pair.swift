@@ -16,12 +16,14 @@ struct Pair {
         /// It is being introduced or dialled.
         case pending
         case unreachable
+        /// It has a link, but the path through the servers is better.
+        case slower
         case offline
         case denied
     }
 
     private static let longestPause: Duration = .seconds(300)
-    private static let stableTime: Duration = .seconds(10)
+    static let stableTime: Duration = .seconds(10)
     private static let firstPause: Duration = .milliseconds(500)
 
     /// The last known locator stays in it while the other worker is offline. Nil until a server has answered.
@@ -31,6 +33,7 @@ struct Pair {
     /// Halved every minute.
     var packets: Int = 0
     var lastUsed: Instant
+    var record = DialRecord()
     /// Longer at one end, so that they seldom dial each other at once.
     private let stagger: Duration
     private var isDisputed: Bool = false
@@ -49,6 +52,8 @@ struct Pair {
 
     var key: [UInt8]? { self.introduction?.key }
     var isUp: Bool { if case .up = self.link { true } else { false } }
+    /// Whether it has no link although this worker has tried.
+    var isUnreachable: Bool { !self.isUp && self.isOnline && self.key != nil && self.failure != nil }
     var isNeighbour: Bool { self.introduction?.isNeighbour == true }
 
     /// Nil if it is not to be dialled.
@@ -79,6 +84,7 @@ struct Pair {
     /// Something has changed that may have made the last dial fail.
     mutating func retrySoon(now: Instant) {
         self.pause = Self.firstPause
+        self.record = DialRecord()
         self.lostAt = self.lostAt.map { _ in now }
         if case .down = self.link { self.link = .down(due: now + self.stagger) }
     }
@@ -87,6 +93,7 @@ struct Pair {
     mutating func lost(_ reason: String, now: Instant) {
         guard case .up(let since) = self.link else { return }
         let lostAt: Instant = now - since < Self.stableTime ? self.lostAt ?? now : now
+        if now - since >= Self.stableTime { self.record.resetSimultaneousOpen() }
         self.failure = "the link was lost: \(reason)"
         self.lostAt = lostAt
         self.link = .down(due: now + max(self.stagger, RedialPace.pause(afterOutageOf: now - lostAt, atMost: Self.longestPause)))
@@ -111,7 +118,11 @@ struct Pair {
             (.denied, self.isDisputed ? "the servers disagree about its token" : "a server does not admit it")
         case .granted? where self.isUp: (.direct, nil)
         case .granted? where !self.isOnline: (.offline, "it is offline, has direct_links: false, or runs a version before 0.4.0")
-        case .granted?: self.failure.map { (.unreachable, $0) } ?? (.pending, "dialling")
+        case .granted?:
+            self.failure.map {
+                (.unreachable, [$0, self.record.simultaneousOpenFailure].compactMap(\.self).joined(separator: "; "))
+            }
+                ?? (.pending, "dialling")
         }
     }
 }

@@ -1,3 +1,4 @@
+import Addresses
 import Support
 import TunnelSession
 import TunnelWire
@@ -17,20 +18,25 @@ struct PairTable {
     var lookup: String?
     var pairs: [NodeAddress: Pair] = [:]
     private(set) var isEnabled: Bool = false
+    /// Of the cluster settings.
+    private(set) var networks = NetworkPreferences()
     /// Recent packets of the addresses that have no pair.
     private var strangers: [NodeAddress: Int] = [:]
 
     /// What is worth storing; nil if direct links are off.
-    var granted: [Introduction]? {
-        self.isEnabled
-            ? self.pairs.values.compactMap(\.introduction).filter { $0.key != nil }.sorted { $0.address < $1.address } : nil
+    var granted: Introductions? {
+        guard self.isEnabled else { return nil }
+        let workers: [Introduction] = self.pairs.values.compactMap(\.introduction).filter { $0.key != nil }
+        var granted = Introductions(isEnabled: true, workers: workers.sorted { $0.address < $1.address })
+        granted.networks = self.networks
+        return granted
     }
 
     func address(of worker: String) -> NodeAddress? { self.pairs.first { $0.value.introduction?.name == worker }?.key }
 
-    mutating func restore(_ stored: [Introduction], now: Instant) {
-        self.isEnabled = true
-        for introduction in stored.prefix(Limits.paths) {
+    mutating func restore(_ stored: Introductions, now: Instant) {
+        (self.isEnabled, self.networks) = (true, stored.networks)
+        for introduction in stored.workers.prefix(Limits.paths) {
             self.pairs[introduction.address] = Pair(dialsFirst: self.own < introduction.address, stored: introduction, now: now)
         }
     }
@@ -40,6 +46,9 @@ struct PairTable {
     mutating func apply(_ answers: [Introductions], now: Instant) {
         guard !answers.isEmpty else { return }
         self.isEnabled = answers.allSatisfy(\.isEnabled)
+        // While a change spreads, the servers differ, and an old one says nothing.
+        let networks: NetworkPreferences = answers.map(\.networks).first { !$0.isEmpty } ?? NetworkPreferences()
+        if exchange(&self.networks, with: networks) != networks { self.retrySoon(now: now) }
         let relevant: [Introduction] = answers.filter { $0.isEnabled == self.isEnabled }.flatMap(\.workers)
         for (address, entries) in Dictionary(grouping: relevant, by: \.address) {
             // Any other is the answer to a question that has been withdrawn.
@@ -50,6 +59,8 @@ struct PairTable {
         }
         if !self.isEnabled { self.pairs = self.pairs.filter { $0.value.key == nil } }
     }
+
+    mutating func retrySoon(now: Instant) { for address in self.pairs.keys { self.pairs[address]?.retrySoon(now: now) } }
 
     /// Returns whether a pair was added.
     mutating func count(_ traffic: [NodeAddress: Int], now: Instant) -> Bool {
@@ -81,19 +92,12 @@ struct PairTable {
         }
     }
 
-    /// Whether a link that this worker has dialled with `key` is to be used. If both workers have dialled, the link of the lower
-    /// address stays.
-    mutating func dialSucceeded(_ address: NodeAddress, key: [UInt8], now: Instant) -> Bool {
-        guard let pair = self.pairs[address], pair.key == key else {
-            self.pairs[address]?.dialFailed("its introduction has changed", now: now)
-            return false
-        }
-        return !pair.isUp || self.own < address
+    /// Which of two links between the same addresses this worker closes. If they were dialled from opposite ends, that of the
+    /// lower address stays, and only the higher one acts. Or each worker might close the link that the other keeps.
+    func duplicate<Link>(of old: (Link, SessionSide), and new: (Link, SessionSide), with address: NodeAddress) -> Link? {
+        guard old.1 != new.1 else { return old.0 }
+        return self.own < address ? nil : old.1 == .dialer ? old.0 : new.0
     }
-
-    /// Whether this worker closes an older link when a new one is up. If the two were dialled from opposite ends, only the
-    /// higher address does, or each worker might close the link that the other keeps.
-    func closes(_ old: SessionSide, for new: SessionSide, with address: NodeAddress) -> Bool { old == new || self.own > address }
 
     /// At the limit, it takes the place of a pair that has less than half of its traffic.
     @discardableResult

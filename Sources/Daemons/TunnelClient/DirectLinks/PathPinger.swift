@@ -74,7 +74,19 @@ final class PathPinger {
         let promise: EventLoopPromise<PingProbe> = self.eventLoop.makePromise()
         let server: String? = self.servers.connections.first { $0.session === link }?.peer?.name
         if let server { probe.path.insert(server, at: 1) }
-        if server != nil { probe.relayReason = self.direct.problem(of: address) ?? "the direct link does not answer" }
+        if server != nil {
+            probe.relayReason =
+                self.direct.problem(of: address)
+                ?? (self.direct.links[address]?.isInTrial == true
+                    ? "the servers are on trial" : "the direct link does not answer")
+        }
+        if server == nil, let links = self.direct.links[address] {
+            let used: DirectSession? = links.sessions.first { $0.driver === link }
+            probe.address = used?.addresses?.remote.description
+            probe.choice =
+                probe.address == links.chosenAddress
+                ? links.choice : links.isInTrial ? "it is on trial" : "the chosen path does not answer"
+        }
         let sent: Instant = .now
         self.pending[mark] = { isAnswered in
             if isAnswered { probe.rttSeconds = (.now - sent).inSeconds } else { probe.reason = "no answer within 3 s" }

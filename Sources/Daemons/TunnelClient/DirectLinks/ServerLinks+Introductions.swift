@@ -1,3 +1,4 @@
+import TunnelTransport
 import TunnelWire
 
 extension ServerLinks: DirectLinks.Servers {
@@ -10,7 +11,11 @@ extension ServerLinks: DirectLinks.Servers {
         }
     }
 
-    func directPortsChanged() { self.exemptLinks() }
+    var links: [(session: SessionDriver, observedPort: UInt16)] {
+        self.connections.filter(\.isUp).compactMap { connection in
+            connection.session.map { ($0, connection.introductions?.observedPort ?? 0) }
+        }
+    }
 
     func introductionsChanged() {
         if !self.isStopped { self.direct?.apply(self.connections.compactMap(\.introductions)) }

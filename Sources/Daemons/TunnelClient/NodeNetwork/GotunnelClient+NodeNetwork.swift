@@ -9,7 +9,7 @@ extension GotunnelClient {
     /// Returns once the device has its stored address. The task keeps it up to date until it is cancelled.
     func startNodeNetwork() async throws -> Task<Void, Never>? {
         let settings = self.settings.withLock { $0 }
-        let stored: [Introduction]? = self.introductions.load()
+        let stored: Introductions? = self.introductions.load()
         guard let device = self.nodeDevice else {
             NodeDevice.removeLeftovers(stateDirectory: settings.stateDirectory, logger: self.log)
             self.introductions.save(nil)

@@ -50,8 +50,9 @@ struct SettingsAdmin: AdminClusterSettings {
         if settings.nodePorts != nil, let old = self.directory.server(before: .v040) {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
         }
-        if settings.podPorts != nil, let old = self.directory.server(before: .v050) {
-            throw AdminError(409, "\(old) runs a version before 0.5.0, which cannot read the key pod_ports: upgrade it first")
+        if settings.podPorts != nil || settings.networks != nil, let old = self.directory.server(before: .v050) {
+            let keys: String = settings.podPorts != nil ? "the key pod_ports" : "prefer_networks and avoid_networks"
+            throw AdminError(409, "\(old) runs a version before 0.5.0, which cannot read \(keys): upgrade it first")
         }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records

@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import ClusterRecords
 import Identity
@@ -73,8 +74,8 @@ struct IntroductionTable: Sendable {
             }
             var introduction = Introduction(address: address, name: name, verdict: Self.verdict(on: name, for: key, in: cluster))
             guard introduction.key != nil, var locator = self.locator(of: name) else { return introduction }
-            // That is their common router.
-            if locator.dialledPort == 0, locator.observed == self.locator(of: worker)?.observed { locator.observed = [] }
+            // Without that address, the worker tries the private ones.
+            if locator.dialledPort == 0, self.locator(of: worker).map(locator.sharesSite) == true { locator.observed = [] }
             introduction.locator = locator
             introduction.isNeighbour = neighbours.contains(name)
             return introduction
@@ -100,4 +101,15 @@ struct IntroductionTable: Sendable {
         }
         for subject in subjects ?? [] { self.watchers[subject, default: []].insert(worker) }
     }
+}
+
+extension Locator {
+    /// Behind the same router, or in a private network that also has the server.
+    fileprivate func sharesSite(with other: Locator) -> Bool {
+        self.observed == other.observed
+            || [self, other].allSatisfy { !$0.isBehindNAT && IPAddress(packed: $0.observed)?.isPrivate == true }
+    }
+
+    /// In IPv4.
+    var isBehindNAT: Bool { !self.locals.contains { IPAddress(ipv4: $0.address).bytes == self.observed } }
 }

@@ -43,16 +43,21 @@ final class SessionPaths {
         return locator
     }
 
-    func answer(on driver: SessionDriver, isEnrolled: Bool) {
+    /// - Parameter source: the address of the client's link.
+    func answer(on driver: SessionDriver, from source: String, isEnrolled: Bool) {
         guard self.isActive, driver.isAttached else { return }
         let policy = self.access.rules.current.policy
         // The state is read under the lock, so that a change is either seen or finds this worker among the watchers.
-        let answer: Introductions = self.nodes.introducer.update { table in
+        var answer: Introductions = self.nodes.introducer.update { table in
             let cluster = IntroductionTable.Cluster(
                 isEnabled: self.isEnabled, records: self.access.enrolment.records, nodes: self.nodes.current,
                 mayConnect: { policy.mayConnect(client: $0).isAllowed })
             return table.answer(
                 self.report, of: self.client, key: isEnrolled ? cluster.records.worker(self.client)?.key : nil, in: cluster)
+        }
+        if answer.isEnabled {
+            answer.networks = self.access.rules.current.networks
+            answer.observedPort = UInt16(exactly: HostPort(source)?.port ?? 0) ?? 0
         }
         if exchange(&self.lastAnswer, with: answer) != answer { driver.send(.introductions(answer)) }
     }

@@ -1,20 +1,27 @@
 import TunnelWire
 
-/// Which workers share a site: they have the same subnet behind the same public address. Pure.
+/// Which workers share a site: they are behind the same public address. In a large one, or without NAT, they need the same subnet
+/// too. Pure.
 struct SiteIndex: Sendable {
     private struct Site: Hashable {
         let outside: [UInt8]
-        /// Nil on a LAN without IPv4.
-        let subnet: Locator.Local?
+        /// Nil on a LAN without IPv4, and for all subnets.
+        var subnet: Locator.Local?
 
         init?(_ locator: Locator?) {
             guard let locator, !locator.locals.isEmpty || !locator.ipv6.isEmpty && locator.observed.count == 16 else {
                 return nil
             }
-            let ipv4: UInt32? = locator.observed.count == 4 ? locator.observed.reduce(0) { $0 << 8 | UInt32($1) } : nil
             // Without NAT, each worker is seen at its own address. With IPv6, a LAN shares the first 64 bits.
-            self.outside = locator.locals.contains { $0.address == ipv4 } ? [] : Array(locator.observed.prefix(8))
+            self.outside = locator.isBehindNAT ? Array(locator.observed.prefix(8)) : []
             self.subnet = locator.locals.first?.subnet
+        }
+
+        /// The widest first.
+        var withWholeSite: [Site] {
+            var whole: Site = self
+            whole.subnet = nil
+            return self.outside.isEmpty || whole == self ? [self] : [whole, self]
         }
     }
 
@@ -22,31 +29,41 @@ struct SiteIndex: Sendable {
     /// Sorted, so that all servers find the same neighbours.
     private var members: [Site: [String]] = [:]
 
-    /// Returns the workers whose neighbours have changed.
+    /// Returns the workers whose neighbours may have changed.
     mutating func set(_ locator: Locator?, of worker: String) -> [String] {
         let new = Site(locator)
         guard new != self.sites[worker] else { return [] }
-        let former: [String] = self.neighbours(of: worker)
-        if let old = exchange(&self.sites[worker], with: new) {
+        let former: [String] = self.concerned(by: worker)
+        for old in exchange(&self.sites[worker], with: new)?.withWholeSite ?? [] {
             self.members[old]?.removeAll { $0 == worker }
             if self.members[old]?.isEmpty == true { self.members[old] = nil }
         }
-        if let new {
-            let index: Int = self.members[new]?.count { $0 < worker } ?? 0
-            self.members[new, default: []].insert(worker, at: index)
+        for site in new?.withWholeSite ?? [] {
+            let index: Int = self.members[site]?.count { $0 < worker } ?? 0
+            self.members[site, default: []].insert(worker, at: index)
         }
-        return former + self.neighbours(of: worker) + [worker]
+        return former + self.concerned(by: worker) + [worker]
     }
 
-    /// In a large site, the nearest by name in both directions, which makes the relation mutual.
+    /// In a large subnet, the nearest by name in both directions, which makes the relation mutual.
     func neighbours(of worker: String) -> [String] {
-        guard let all = self.sites[worker].flatMap({ self.members[$0] }), let index = all.firstIndex(of: worker) else {
-            return []
+        let groups: [[String]] = self.groups(of: worker)
+        if let small = groups.first(where: { $0.count <= Introductions.neighbourLimit + 1 }) {
+            return small.filter { $0 != worker }
         }
-        guard all.count > Introductions.neighbourLimit + 1 else { return all.filter { $0 != worker } }
+        guard let all = groups.last, let index = all.firstIndex(of: worker) else { return [] }
         let reach: Int = Introductions.neighbourLimit / 2
         let offsets: [Int] = (-reach...reach).filter { $0 != 0 }
         let start: Int = index + all.count
         return offsets.map { (offset: Int) -> String in all[(start + offset) % all.count] }
+    }
+
+    private func groups(of worker: String) -> [[String]] {
+        self.sites[worker]?.withWholeSite.compactMap { self.members[$0] } ?? []
+    }
+
+    /// Besides its neighbours, all of a site that only this worker makes a large one.
+    private func concerned(by worker: String) -> [String] {
+        self.neighbours(of: worker) + self.groups(of: worker).filter { $0.count == Introductions.neighbourLimit + 2 }.joined()
     }
 }

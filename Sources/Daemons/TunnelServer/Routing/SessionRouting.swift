@@ -74,7 +74,7 @@ final class SessionRouting {
         self.applyRules()
     }
 
-    func answerPaths() { self.paths?.answer(on: self.driver, isEnrolled: self.place != nil) }
+    func answerPaths() { self.paths?.answer(on: self.driver, from: self.source, isEnrolled: self.place != nil) }
 
     func resumed(by peer: AuthenticatedPeer) {
         // It may have been downgraded in place.

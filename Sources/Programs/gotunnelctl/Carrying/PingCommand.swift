@@ -24,7 +24,9 @@ struct Ping: AsyncParsableCommand {
             for probe in probes where !output.json {
                 let path: String = probe.path.joined(separator: " > ") + (probe.family.map { " by \($0)" } ?? "")
                 let line = "\(path): \(probe.reason ?? HumanText.roundTrip(probe.rttSeconds))"
-                let note: String = probe.relayReason.map { " (not direct: \($0))" } ?? ""
+                let note: String =
+                    probe.relayReason.map { " (not direct: \($0))" } ?? probe.address.map { " (at \($0): \(probe.choice ?? ""))" }
+                    ?? ""
                 Console.write(PrintableText.clean(line + note, limit: 1_000) + "\n")
             }
         }

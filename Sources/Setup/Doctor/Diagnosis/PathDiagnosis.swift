@@ -2,7 +2,7 @@ import AdminModel
 import Settings
 import Support
 
-/// The check `paths`. A relayed path works, and between two NATs there is no other, so it is explained and is no warning.
+/// The check `paths`. A relayed path works, and may be the only or the better one, so it is explained and is no warning.
 enum PathDiagnosis {
     /// - Parameter rows: the daemon's routes of the kind `path`.
     static func findings(_ rows: [RouteRow], role: Role) -> [Finding] {

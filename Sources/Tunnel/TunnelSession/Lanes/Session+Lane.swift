@@ -10,6 +10,7 @@ extension Session {
         var configuration: SessionConfiguration = self.configuration
         configuration.heartbeatInterval = min(configuration.heartbeatInterval, Self.laneHeartbeatInterval)
         configuration.idleHeartbeatInterval = configuration.heartbeatInterval
+        configuration.takesSlowerHeartbeat = false
         // The lane's packets count against this session's limit.
         configuration.bandwidth = 0
         return configuration

@@ -45,6 +45,11 @@ extension Session {
         return isSilent || self.isSuspect(now: now) ? .silent : .ready
     }
 
+    /// Whether packets wait for the link.
+    package var hasPacketBacklog: Bool { !self.packets.queue.isEmpty }
+    /// As the two ends have agreed.
+    package var heartbeatInterval: Duration { self.heartbeat.interval }
+
     /// Nil if there were none.
     package mutating func takePacketDrops() -> [PacketDrop: Int]? {
         self.packets.drops.isEmpty ? nil : exchange(&self.packets.drops, with: [:])

@@ -5,6 +5,8 @@ import NIOCore
 package struct Uplink: Sendable, Equatable {
     package var address: SocketAddress?
     package var interface: String?
+    /// `SO_MARK`, which needs `CAP_NET_ADMIN`; 0 for none.
+    package var mark: UInt32 = 0
 
     package init(address: SocketAddress? = nil, interface: String? = nil) {
         (self.address, self.interface) = (address, interface)
@@ -35,7 +37,12 @@ package struct Uplink: Sendable, Equatable {
         return nil
     }
 
-    func bindInterface(of descriptor: CInt) throws {
+    /// Sets the interface and the mark.
+    func configure(_ descriptor: CInt) throws {
+        if self.mark != 0 {
+            try checked(
+                setsockopt(descriptor, SOL_SOCKET, SO_MARK, [self.mark], socklen_t(MemoryLayout<UInt32>.size)), "setsockopt")
+        }
         guard let interface = self.interface else { return }
         try checked(setsockopt(descriptor, SOL_SOCKET, SO_BINDTODEVICE, interface, socklen_t(interface.utf8.count)), "setsockopt")
     }
@@ -43,7 +50,7 @@ package struct Uplink: Sendable, Equatable {
     private func withSocket<Result>(_ family: NIOBSDSocket.ProtocolFamily, _ body: (CInt) throws -> Result) throws -> Result {
         let descriptor = try checked(socket(family.rawValue, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0), "socket")
         defer { close(descriptor) }
-        try self.bindInterface(of: descriptor)
+        try self.configure(descriptor)
         if let address = self.address { try checked(address.withSockAddr { bind(descriptor, $0, socklen_t($1)) }, "bind") }
         return try body(descriptor)
     }

@@ -206,8 +206,11 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     private func reject(_ context: ChannelHandlerContext, _ error: HandshakeError) {
-        self.setup.metrics.rejected(error.failure)
-        self.setup.observer.handshakeFailed(error, address: context.addressText)
+        let isStranger: Bool = error.failure == .authentication && self.setup.keys?.expectsStrangers == true
+        let reported: HandshakeError =
+            isStranger ? HandshakeError(.unwanted, "the dialer has no introduction to this worker") : error
+        self.setup.metrics.rejected(reported.failure)
+        self.setup.observer.handshakeFailed(reported, address: context.addressText)
         if let closeFrame = error.closeFrame {
             context.writeAndFlush(self.wrapOutboundOut(closeFrame.frame()), promise: nil)
         }

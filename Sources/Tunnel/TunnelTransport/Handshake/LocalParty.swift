@@ -33,7 +33,7 @@ package struct LocalParty: Sendable {
         hello.capabilities =
             capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
             | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
-            | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6
+            | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6 | HelloCapability.pairSignals
         return hello
     }
 }

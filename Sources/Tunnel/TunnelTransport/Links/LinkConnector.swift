@@ -33,15 +33,19 @@ package struct ConnectorRequest: Sendable {
 
 /// A direct TCP connection.
 struct TCPConnector: LinkConnector {
+    /// Whether another connection has the source port too.
+    var sharesPort: Bool = false
+
     func connect(_ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
         var bootstrap = ClientBootstrap(group: request.eventLoop).linkOptions().connectTimeout(request.connectTimeout)
+        if self.sharesPort { bootstrap = bootstrap.channelOption(.socketOption(.so_reuseaddr), value: 1) }
         if let size = request.maxSegment {
             bootstrap = bootstrap.channelOption(.tcpOption(.init(rawValue: TCP_MAXSEG)), value: size)
         }
         if let address = request.uplink.address ?? request.localAddress { bootstrap = bootstrap.bind(to: address) }
-        if request.uplink.interface != nil {
+        if request.uplink.interface != nil || request.uplink.mark != 0 {
             bootstrap = bootstrap.channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try request.uplink.bindInterface(of: channel.descriptor ?? -1) }
+                channel.eventLoop.makeCompletedFuture { try request.uplink.configure(channel.descriptor ?? -1) }
             }
         }
         let channel = bootstrap.reach(host: request.host, port: request.port, on: request.eventLoop, by: .ofServers)

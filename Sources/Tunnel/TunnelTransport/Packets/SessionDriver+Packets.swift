@@ -1,3 +1,4 @@
+import NIOCore
 import Support
 import TunnelSession
 import TunnelWire
@@ -10,6 +11,15 @@ extension SessionDriver {
         lane.send(packets, from: self, isLast: isLast)
     }
 
+    /// Never on the lane, which would hide how long the others wait.
+    package func send(signal: Packet) { self.sendOnLink([signal][...], isLast: true) }
+
+    /// Whether packets wait, here or in the socket.
+    package var hasPacketBacklog: Bool { self.session.hasPacketBacklog || self.isLinkBlocked }
+    package var isReadyForPackets: Bool { !self.isEnded && self.session.packetFitness(now: self.environment.now) == .ready }
+    package var heartbeatInterval: Duration { self.session.heartbeatInterval }
+    /// Of the link's connection.
+    package var socketAddresses: (local: SocketAddress, remote: SocketAddress)? { self.link?.socketAddresses }
     package var takesIPv6: Bool { self.peerCapabilities & HelloCapability.ipv6 != 0 }
 
     /// The session for a lane that the peer has dialled; nil while this one has no link.

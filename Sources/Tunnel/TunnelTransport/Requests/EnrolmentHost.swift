@@ -5,6 +5,12 @@ import TunnelWire
 package protocol DialerKeys: Sendable {
     /// The key of the worker or, on a request link, of the invitation or the server that this dialer names.
     func key(for dialer: Hello) -> AuthenticationKey?
+    /// Whether it is routine that a dialer has no valid key, because it has meant another machine with the same address.
+    var expectsStrangers: Bool { get }
+}
+
+extension DialerKeys {
+    package var expectsStrangers: Bool { false }
 }
 
 /// Answers the requests that change the cluster's credentials. Called from any thread.

@@ -12,13 +12,15 @@ package struct Packet: Sendable, Equatable {
     /// FLOW_MOVE names it, so its definition is part of the protocol.
     package let flow: UInt32
     private let segmentation: OffloadHeader.Segmentation
+    /// Whether it is for the other worker's daemon, and not for its device. See `PairSignal`.
+    package let isSignal: Bool
 
     /// Nil for IPv4 options and IPv6 routing headers, and for offloads that could change what a filter has seen.
     package init?(_ payload: ByteBuffer) {
         guard payload.readableBytes <= Limits.framePayload, let fields = payload.withUnsafeReadableBytes(Self.parse) else {
             return nil
         }
-        ((self.source, self.destination), self.flow, self.segmentation) = fields
+        ((self.source, self.destination), self.flow, self.segmentation, self.isSignal) = fields
         self.payload = payload
     }
 
@@ -66,7 +68,7 @@ package struct Packet: Sendable, Equatable {
 
     private static func parse(
         _ bytes: UnsafeRawBufferPointer
-    ) -> ((PacketAddress, PacketAddress), flow: UInt32, OffloadHeader.Segmentation)? {
+    ) -> ((PacketAddress, PacketAddress), flow: UInt32, OffloadHeader.Segmentation, isSignal: Bool)? {
         guard let offload = OffloadHeader(bytes) else { return nil }
         let ip = UnsafeRawBufferPointer(rebasing: bytes[OffloadHeader.length...])
         guard let header = IPHeader(ip), header.isIPv6 || header.isPlain, header.totalLength == ip.count,
@@ -75,7 +77,7 @@ package struct Packet: Sendable, Equatable {
         // IPIP has no ports, and the same outer addresses for all pods of two Nodes.
         let inner: IPHeader? = header.carries(.ipip) ? IPv4Header(ip, at: header.headerLength).map(IPHeader.ipv4) : nil
         let flow: UInt32 = Self.flow(of: inner ?? header, in: ip, at: inner == nil ? 0 : header.headerLength)
-        return (header.addresses, flow, offload.segmentation)
+        return (header.addresses, flow, offload.segmentation, header.transport == .pairSignal)
     }
 
     private static func flow(of header: IPHeader, in ip: UnsafeRawBufferPointer, at offset: Int) -> UInt32 {

@@ -1,0 +1,74 @@
+import Addresses
+import Support
+
+/// What the dials to one worker have shown, and when to try more than the first link. Sans-IO.
+struct DialRecord {
+    /// Pauses that grow fourfold.
+    struct Backoff {
+        private(set) var due: Instant = .distantPast
+        private var pause: Duration
+
+        fileprivate init(first: Duration) { self.pause = first }
+
+        mutating func postpone(now: Instant) {
+            self.due = now + self.pause
+            self.pause = min(self.pause * 4, DialRecord.longestPause)
+        }
+    }
+
+    /// The other worker may get its introduction some seconds later, and looks like a stranger until then.
+    private static let strangerLimit: Int = 5
+    private static let longestPause: Duration = .seconds(1_800)
+    /// After the first time, a handshake for an alternative must be paid for by this much traffic.
+    private static let bytesPerAlternative: Int = 1 << 20
+    private static let addressLimit: Int = 32
+
+    var simultaneousOpen = Backoff(first: .seconds(6))
+    /// Why the last one has failed.
+    var simultaneousOpenFailure: String?
+    private var alternatives = Backoff(first: .seconds(15))
+    private var exploredAt: Int?
+    private var strangers: [IPAddress: Int] = [:]
+    private var bars: [IPAddress: (reason: String, until: Instant)] = [:]
+
+    /// Why the address is not to be used now.
+    func bar(on address: IPAddress, now: Instant) -> String? { self.bars[address].flatMap { now < $0.until ? $0.reason : nil } }
+
+    /// For what another program may change, such as a VPN's path.
+    mutating func bar(_ address: IPAddress, _ reason: String, now: Instant) {
+        if self.bars.count < Self.addressLimit || self.bars[address] != nil {
+            self.bars[address] = (reason, now + Self.longestPause)
+        }
+    }
+
+    /// Another site has the same address. That lasts until the addresses of one of the two workers change.
+    mutating func strangerAnswered(at address: IPAddress, _ reason: String) {
+        self.strangers[address, default: 0] += 1
+        if self.strangers[address, default: 0] >= Self.strangerLimit { self.bars[address] = (reason, .distantFuture) }
+    }
+
+    /// The worker has been there, so a refusal means that it has lost its introduction for a while.
+    mutating func linked(at address: IPAddress) {
+        if self.strangers.count < Self.addressLimit || self.strangers[address] != nil { self.strangers[address] = .min }
+    }
+
+    /// Which of the candidates without a link to dial now. Call it only while there is traffic.
+    /// - Parameter sent: all bytes so far.
+    mutating func takeAlternatives(_ candidates: () -> [DialScope.Candidate], sent: Int, now: Instant) -> [DialScope.Candidate] {
+        guard now >= self.alternatives.due else { return [] }
+        self.alternatives.postpone(now: now)
+        let all: [DialScope.Candidate] = candidates().filter { self.bar(on: $0.address, now: now) == nil }
+        guard self.exploredAt.map({ abs(sent - $0) >= all.count * Self.bytesPerAlternative }) ?? true else {
+            return all.filter(\.isPreferred)
+        }
+        self.exploredAt = sent
+        return all
+    }
+
+    /// A link has ended, and may be back soon.
+    mutating func lostLink() { (self.alternatives, self.exploredAt) = (Backoff(first: .seconds(4)), nil) }
+
+    mutating func resetSimultaneousOpen() {
+        (self.simultaneousOpen, self.simultaneousOpenFailure) = (Self().simultaneousOpen, nil)
+    }
+}

@@ -1,0 +1,176 @@
+import Addresses
+import Logging
+import NIOCore
+import Netlink
+import Settings
+import Support
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+/// A link's life: from its handshake, through the checks of its addresses, to its end.
+extension DirectLinks: LinkHost {
+    private static let loop: String =
+        "it leads through \(NodeNetworkSettings.interface), as inside a VPN that runs over the node network"
+    /// With one worker.
+    private static let sessionLimit: Int = 12
+
+    /// False if the introduction has ended during the handshake.
+    func adopt(_ link: DirectDialer.Link, of address: NodeAddress, key: [UInt8]) -> Bool {
+        guard let session = self.begin(.dialer, with: address, key: key, peer: link.dialed.peer) else {
+            link.dialed.discard(Close(.shutdown, "the link is no longer needed"))
+            return false
+        }
+        session.driver.dialLane = link.dialLane
+        do { try session.driver.attach(link.dialed) } catch {
+            link.dialed.discard(Close(.protocolViolation, "\(error)"))
+            session.driver.end(.violation(error))
+        }
+        return true
+    }
+
+    func session(for peer: AuthenticatedPeer) -> SessionDecision {
+        let refusal: SessionDecision = .refuse(Close(.busy, "this worker takes no direct link now"))
+        guard let address = self.table.address(of: peer.hello.name), let key = peer.token?.key.reveal() else { return refusal }
+        if let request = peer.hello.resume {
+            guard peer.hello.isLane, let session = self.links[address]?.sessions.first(where: { $0.id == request.session }),
+                peer.provesSession(session.secret)
+            else { return refusal }
+            return .lane(of: session.driver, id: session.id, secret: session.secret)
+        }
+        guard let session = self.begin(.acceptor, with: address, key: key, peer: peer.hello) else { return refusal }
+        return .begin(session.driver, id: session.id, secret: session.secret)
+    }
+
+    private func begin(_ side: SessionSide, with address: NodeAddress, key: [UInt8], peer: Hello) -> DirectSession? {
+        guard !self.isStopped, let pair = self.table.pairs[address], pair.key == key else { return nil }
+        let session = DirectSession(
+            side: side, key: key, peer: peer, configuration: self.servers.settings.sessionConfiguration,
+            environment: self.servers.environment)
+        session.driver.onPackets = { [weak self, weak session] packets in
+            if packets.contains(where: { !$0.isSignal }) { session?.hasReceived = true }
+            self?.workerSwitch.receive(packets, from: address) { self?.receive($0, from: address, on: session) }
+        }
+        session.onEnd = { [weak self] end in self?.ended(session, of: address, end) }
+        let links: PairLinks = self.links[address] ?? PairLinks(with: address, workerSwitch: self.workerSwitch)
+        self.links[address] = links
+        links.add(session)
+        if !pair.isUp { self.table.pairs[address]?.link = .up(since: .now) }
+        if links.sessions.count > Self.sessionLimit {
+            self.remove(links.sessions[0], of: address, reason: "there are too many links")
+        }
+        // The link is attached after this returns.
+        self.eventLoop.assumeIsolated().execute {
+            self.examine(session, of: address)
+            self.reconcile()
+        }
+        return session
+    }
+
+    private func examine(_ session: DirectSession, of address: NodeAddress) {
+        guard !session.driver.isEnded, let links = self.links[address] else { return }
+        guard let addresses = session.driver.addresses else {
+            return self.remove(session, of: address, reason: "the connection is gone")
+        }
+        session.addresses = addresses
+        if let reason = self.table.pairs[address]?.record.bar(on: addresses.remote, now: self.now), reason == Self.loop {
+            return self.remove(session, of: address, reason: reason, code: .forbidden)
+        }
+        self.table.pairs[address]?.record.linked(at: addresses.remote)
+        // An older version keeps only one link.
+        for old in links.sessions
+        where old !== session && old.addresses != nil && (old.addresses == addresses || !session.takesSignals) {
+            guard let duplicate = self.table.duplicate(of: (old, old.side), and: (session, session.side), with: address) else {
+                continue
+            }
+            self.remove(duplicate, of: address, reason: "a new link has replaced it")
+        }
+        self.applyPreferences(to: session, of: address)
+        guard !session.driver.isEnded else { return }
+        // What leaves as the links with the servers do cannot enter the device, which depends on those.
+        let uplinks: [UInt32] = self.servers.links.compactMap { $0.session.addresses?.interface(mark: self.dialer.mark) }
+        session.mayLoop = addresses.interface(mark: self.dialer.mark).map(uplinks.contains) != true
+        if session.mayLoop { self.testForLoop(session, of: address) } else { self.use(session, of: address) }
+    }
+
+    func applyPreferences(to session: DirectSession, of address: NodeAddress) {
+        guard let addresses = session.addresses, !session.driver.isEnded else { return }
+        let verdict: NetworkPreferences.Verdict? = self.scope.verdict(on: addresses)
+        guard verdict != .avoided else { return self.refuse(session, of: address, reason: "the link is in avoid_networks") }
+        let wasPreferred: Bool = exchange(&session.isPreferredHere, with: verdict == .preferred)
+        // The other end would go on preferring it.
+        if wasPreferred, verdict == nil { return self.remove(session, of: address, reason: "prefer_networks has changed") }
+        if session.isPreferredHere, session.takesSignals { self.links[address]?.send(.preferred, by: session.driver) }
+        self.links[address]?.linksChanged()
+    }
+
+    /// Meanwhile the link is not used.
+    func testForLoop(_ session: DirectSession, of address: NodeAddress) {
+        session.isBeingTested = true
+        self.links[address]?.route()
+        let test = LoopTest(link: session.driver, workerSwitch: self.workerSwitch) { isLoop in
+            session.isBeingTested = false
+            if isLoop { self.refuse(session, of: address, reason: Self.loop) } else { self.use(session, of: address) }
+            self.reconcile()
+        }
+        test.run()
+    }
+
+    private func use(_ session: DirectSession, of address: NodeAddress) {
+        if self.links[address]?.hasBeenUp == false, let remote = session.driver.socketAddresses?.remote {
+            self.links[address]?.hasBeenUp = true
+            self.log("direct link is up", address, ["address": "\(remote.shortText)"])
+        }
+        session.isUsable = true
+        self.links[address]?.linksChanged()
+    }
+
+    /// Neither end dials its address again soon.
+    private func refuse(_ session: DirectSession, of address: NodeAddress, reason: String) {
+        if let remote = session.addresses?.remote { self.table.pairs[address]?.record.bar(remote, reason, now: .now) }
+        self.remove(session, of: address, reason: reason, code: .forbidden)
+    }
+
+    private func ended(_ session: DirectSession, of address: NodeAddress, _ end: SessionEnd) {
+        if case .closedByPeer(let close) = end {
+            if close.code == .forbidden, let remote = session.addresses?.remote {
+                self.table.pairs[address]?.record.bar(remote, close.reason, now: .now)
+            }
+        } else if self.now - session.since >= Pair.stableTime {
+            self.table.pairs[address]?.record.lostLink()
+        }
+        self.remove(session, of: address, reason: "\(end)")
+        self.reconcile()
+    }
+
+    func remove(_ session: DirectSession, of address: NodeAddress, reason: String, code: CloseCode = .shutdown) {
+        session.close(reason, code: code)
+        guard let links = self.links[address] else { return }
+        links.remove(session)
+        guard links.sessions.isEmpty else { return }
+        self.links[address] = nil
+        self.table.pairs[address]?.lost(reason, now: .now)
+        if links.hasBeenUp { self.log("direct link is down", address, ["reason": "\(reason)"]) }
+    }
+
+    func log(_ message: Logger.Message, _ address: NodeAddress, _ metadata: Logger.Metadata) {
+        let name: String = self.table.pairs[address]?.introduction?.name ?? "\(address)"
+        self.servers.logger.info(message, metadata: metadata.merging(["worker": "\(name)"]) { $1 })
+    }
+}
+
+extension SessionDriver {
+    fileprivate var addresses: AddressPair? {
+        let ends: [IPAddress] = [self.socketAddresses?.local, self.socketAddresses?.remote].compactMap {
+            $0?.ipAddress.flatMap { IPAddress($0)?.unmapped }
+        }
+        return ends.count == 2 ? AddressPair(local: ends[0], remote: ends[1]) : nil
+    }
+}
+
+extension AddressPair {
+    /// By which its packets leave.
+    fileprivate func interface(mark: UInt32) -> UInt32? {
+        try? Route.lookUp(self.remote, .init(source: self.local, mark: mark))?.interface
+    }
+}

@@ -1,0 +1,162 @@
+import Support
+import TunnelPackets
+import TunnelSession
+import TunnelTransport
+import TunnelWire
+
+/// The direct links with one other worker, and the driver of their `PathChooser`. Bound to the event loop.
+final class PairLinks {
+    /// A link that neither end has used for this long is closed, unless it is the best one.
+    private static let spareTime: Duration = .seconds(60)
+    /// What has been measured is forgotten after this long without traffic.
+    private static let memory: Duration = .seconds(600)
+
+    /// The oldest first.
+    private(set) var sessions: [DirectSession] = []
+    /// Whether one of them has become usable.
+    var hasBeenUp: Bool = false
+    private var chooser = PathChooser()
+    private var meter = PathMeter()
+    private var lastTraffic: Instant = .now
+    private var reported: PathChooser.Path?
+    private let address: NodeAddress
+    private let workerSwitch: WorkerSwitch
+
+    init(with address: NodeAddress, workerSwitch: WorkerSwitch) { (self.address, self.workerSwitch) = (address, workerSwitch) }
+
+    var sentBytes: Int { self.meter.sent }
+    var isInTrial: Bool { self.chooser.isInTrial }
+    /// Whether it needs ticks although the pods have paused.
+    var isMeasuring: Bool { self.isInTrial || self.session(for: self.chooser.current) != nil && self.isBacklogged }
+    /// Not a link that is silent, whose packets take another.
+    private var isBacklogged: Bool {
+        self.link(of: self.chooser.current).map { $0.hasPacketBacklog && $0.isReadyForPackets } == true
+    }
+    var usable: [DirectSession] { self.sessions.filter(\.isUsable) }
+
+    /// The heartbeat interval, if one of the two workers has a longer one than the default.
+    var slowPace: Duration? {
+        self.sessions.map(\.driver.heartbeatInterval).max().flatMap { $0 > SessionConfiguration().heartbeatInterval ? $0 : nil }
+    }
+
+    func add(_ session: DirectSession) {
+        self.sessions.append(session)
+        session.onRoundTrip = { [weak self, weak session] roundTrip in
+            guard let self, let addresses = session?.addresses else { return }
+            self.chooser.observe(roundTrip: roundTrip, of: .link(addresses))
+            self.route()
+        }
+    }
+
+    func remove(_ session: DirectSession) {
+        self.sessions.removeAll { $0 === session }
+        self.linksChanged()
+    }
+
+    /// Call when a session has become usable, or its preference has changed.
+    func linksChanged() {
+        let links: [AddressPair] = self.usable.compactMap(\.addresses).withoutDuplicates()
+        let preferred: [AddressPair] = self.usable.filter { $0.isPreferredHere || $0.isPreferredThere }.compactMap(\.addresses)
+        self.chooser.setLinks(links, preferred: preferred.withoutDuplicates())
+        self.route()
+    }
+
+    // MARK: The path in use
+
+    private func session(for path: PathChooser.Path) -> DirectSession? {
+        self.sessions.last { $0.isUsable && $0.addresses.map(PathChooser.Path.link) == path }
+    }
+
+    /// The chosen link, or while that does not answer, another that does.
+    var active: DirectSession? {
+        guard let chosen = self.session(for: self.chooser.current), !chosen.isBeingTested else { return nil }
+        return chosen.driver.isReadyForPackets
+            ? chosen : self.usable.last { !$0.isBeingTested && $0.driver.isReadyForPackets } ?? chosen
+    }
+
+    /// The link to keep, even if the servers are better.
+    private var best: DirectSession? {
+        self.session(for: self.chooser.chosen)
+            ?? self.usable.min { $0.roundTrip ?? .seconds(600) < $1.roundTrip ?? .seconds(600) }
+    }
+
+    func route() {
+        let active: DirectSession? = self.active
+        self.workerSwitch.directLinks[self.address] = (active ?? self.best).map { .init($0.driver, isChosen: active != nil) }
+    }
+
+    func spares(now: Instant) -> [DirectSession] {
+        let best: DirectSession? = self.best
+        return self.usable.filter { $0 !== best && now - $0.lastUsed >= Self.spareTime }
+    }
+
+    // MARK: Measuring
+
+    func count(_ traffic: WorkerSwitch.Traffic, now: Instant) {
+        if now - exchange(&self.lastTraffic, with: now) >= Self.memory {
+            self.chooser = PathChooser()
+            self.linksChanged()
+        }
+        self.meter.count(sent: traffic.sentBytes, received: traffic.receivedBytes)
+        if traffic.sentBytes > 0 { self.active?.lastUsed = now }
+        for session in self.sessions where exchange(&session.hasReceived, with: false) { session.lastUsed = now }
+    }
+
+    /// Call regularly while there is traffic or a trial.
+    func tick(now: Instant) {
+        defer { self.route() }
+        guard self.usable.contains(where: \.takesSignals) else { return }
+        if self.isBacklogged { self.meter.noteBacklog() }
+        for (path, probe) in self.meter.probes(for: self.chooser, pace: self.slowPace, now: now) {
+            self.send(probe, by: self.link(of: path))
+        }
+        self.meter.timePassed(now: now, into: &self.chooser)
+    }
+
+    /// - Parameter session: nil if it has come through a server.
+    func receive(_ signal: PairSignal, on session: DirectSession?, now: Instant) {
+        switch signal {
+        case .probe(let serial): self.send(self.meter.echo(to: serial, now: now), by: session?.driver ?? self.link(of: .servers))
+        case .echo(let serial, let bytes, let clock):
+            let before: PathChooser.Path = self.chooser.current
+            self.meter.receive(serial: serial, bytes: bytes, clock: clock, now: now, into: &self.chooser)
+            if self.chooser.current != before { self.tick(now: now) }
+        case .preferred:
+            session?.isPreferredThere = true
+            self.linksChanged()
+        case .offer, .answer, .start: break
+        }
+    }
+
+    func send(_ signal: PairSignal, by link: SessionDriver?) { self.workerSwitch.send(signal, to: self.address, by: link) }
+
+    private func link(of path: PathChooser.Path) -> SessionDriver? {
+        path == .servers ? self.workerSwitch.carrier(to: self.address) : self.session(for: path)?.driver
+    }
+
+    // MARK: Status
+
+    func takeWhetherChoiceChanged() -> Bool {
+        exchange(&self.reported, with: self.chooser.chosen).map { $0 != self.chooser.chosen } == true
+    }
+
+    /// The other worker's address on the chosen link; nil if the servers are chosen.
+    var chosenAddress: String? { self.session(for: self.chooser.chosen)?.addresses?.remote.description }
+
+    /// Why the chosen path is.
+    var choice: String {
+        func text(_ rate: Double) -> String {
+            "\(rate < 1.25e6 ? "\((rate / 12_500).rounded() / 10)" : "\(Int(min(rate, 1e15) / 125_000))") Mbit/s"
+        }
+        let isRelayed: Bool = self.chooser.chosen == .servers
+        return switch self.chooser.reason {
+        case .preferred: "it is in prefer_networks"
+        case .faster(let rate, _) where rate < 12_500:
+            isRelayed ? "the direct link is slower: it has stalled" : "another path has stalled"
+        case .faster(let rate, let other) where isRelayed: "the direct link is slower: \(text(other)) against \(text(rate))"
+        case .faster(let rate, let other): "it is faster: \(text(rate)) against \(text(other))"
+        case .shorterRoundTrip: isRelayed ? "the direct link has a much longer round trip" : "it has the shortest round trip"
+        case .first: isRelayed ? "the direct link was slower when it was last tried" : "no other path has proved better"
+        }
+    }
+}

@@ -1,0 +1,204 @@
+import Addresses
+
+/// The two ends of a direct link, as this worker sees them.
+struct AddressPair: Hashable {
+    let local: IPAddress
+    let remote: IPAddress
+}
+
+/// Chooses the path of the packets that this worker sends to one other. The other direction has its own choice. Sans-IO.
+///
+/// Round trips give the first guess. Only traffic shows what a path can carry, so a *trial* moves the traffic for a few samples,
+/// and compares what arrives. Time counts only while there is traffic, which bounds the share of it that trials take.
+struct PathChooser {
+    enum Path: Hashable {
+        case servers
+        case link(AddressPair)
+    }
+
+    /// What the path in use has done between two probes.
+    struct Sample {
+        var duration: Duration
+        /// What has arrived, in bytes per second.
+        var rate: Double
+        var roundTrip: Duration
+        /// Packets have waited for the link.
+        var isBacklogged: Bool = false
+        /// Far more has come the other way, so a long round trip says nothing about this direction.
+        var isMostlyReceiving: Bool = false
+    }
+
+    enum Reason: Equatable {
+        case first
+        case preferred
+        case shorterRoundTrip
+        /// With the rates of this path and of the one that it has replaced.
+        case faster(Double, than: Double)
+    }
+
+    private struct Record {
+        /// Without a queue.
+        var roundTrip: Duration?
+        /// When it lost against another path; nil if it has not.
+        var rate: Double?
+        var due: Duration = .zero
+        var wait: Duration = PathChooser.firstWait
+    }
+
+    private struct Trial {
+        let path: Path
+        let baseline: Double
+        let isFavoured: Bool
+        var samples: [Sample] = []
+    }
+
+    private static let firstWait: Duration = .seconds(60)
+    private static let longestWait: Duration = .seconds(1_800)
+    /// Between trials that a sudden loss of speed has brought forward.
+    private static let shortestWait: Duration = .seconds(10)
+    private static let longestSample: Duration = .seconds(5)
+    private static let baselineSamples: Int = 3
+    /// The first two give the connections inside time to speed up.
+    private static let trialSamples: Int = 4
+    /// What a trial has to deliver, as a multiple of the baseline.
+    private static let gain: (favoured: Double, link: Double, servers: Double) = (0.9, 1.3, 1.5)
+    private static let recordLimit: Int = 32
+
+    /// Outside a trial.
+    private(set) var chosen: Path = .servers
+    private(set) var reason: Reason = .first
+    /// In the order of their arrival.
+    private(set) var options: [Path] = [.servers]
+    private var records: [Path: Record] = [:]
+    private var trial: Trial?
+    private var recent: [Sample] = []
+    private var clock: Duration = .zero
+    private var lastTrial: Duration = .zero
+
+    /// Where the packets go now.
+    var current: Path { self.trial?.path ?? self.chosen }
+    var isInTrial: Bool { self.trial != nil }
+
+    func roundTrip(of path: Path) -> Duration? { self.records[path]?.roundTrip }
+
+    /// - Parameter preferred: those of `links` that the operator prefers. While there is one, no other path is used.
+    mutating func setLinks(_ links: [AddressPair], preferred: [AddressPair] = []) {
+        self.options = preferred.isEmpty ? links.map(Path.link) + [.servers] : preferred.map(Path.link)
+        if self.records.count > Self.recordLimit { self.records = self.records.filter { self.options.contains($0.key) } }
+        if !self.options.contains(self.current) { self.endTrial() }
+        if !self.options.contains(self.chosen) {
+            self.endTrial()
+            // Not a link that has lost against the servers.
+            let usable: [Path] = self.options.filter { $0 == .servers || self.records[$0]?.due ?? .zero <= self.clock }
+            self.choose(self.best(of: usable) ?? self.options[0], .first)
+        }
+        self.takeFirstGuess()
+        if !preferred.isEmpty { self.reason = .preferred } else if self.reason == .preferred { self.reason = .first }
+    }
+
+    /// For a path that may not be in use. That of an unused one is allowed to grow, because its route may have changed.
+    mutating func observe(roundTrip: Duration, of path: Path) {
+        let known: Duration = self.records[path]?.roundTrip ?? roundTrip
+        self.records[path, default: Record()].roundTrip = min(roundTrip, path == self.current ? known : known * 1.25)
+        self.takeFirstGuess()
+    }
+
+    /// Of `current`.
+    mutating func observe(_ sample: Sample) {
+        self.clock += min(sample.duration, Self.longestSample)
+        let known: Duration = self.records[self.current]?.roundTrip ?? sample.roundTrip
+        self.records[self.current, default: Record()].roundTrip = min(known, sample.roundTrip)
+        guard self.trial == nil else { return self.continueTrial(with: sample) }
+        self.recent = self.recent.suffix(Self.baselineSamples - 1) + [sample]
+        guard self.recent.count == Self.baselineSamples else { return }
+        let baseline: Double = Self.rate(of: self.recent)
+        guard let path = self.best(of: self.options.filter { $0 != self.chosen && self.isWorthTrying($0, against: baseline) })
+        else { return }
+        self.trial = Trial(path: path, baseline: baseline, isFavoured: self.favours(path, over: self.chosen))
+    }
+
+    /// The path of a trial has not answered in time.
+    mutating func failTrial() {
+        guard let trial else { return }
+        self.setAside(trial.path, rate: trial.samples.last?.rate ?? 0)
+        self.endTrial()
+    }
+
+    // MARK: Round trips
+
+    /// Lower is better. The servers count for more, because they cost a controller's bandwidth.
+    private func score(_ path: Path) -> Duration? {
+        self.records[path]?.roundTrip.map { path == .servers ? $0 * 2 + .milliseconds(10) : $0 }
+    }
+
+    /// Whether it is the better of two paths that can both carry the traffic.
+    private func favours(_ path: Path, over other: Path) -> Bool {
+        guard let own = self.score(path), let others = self.score(other) else { return other == .servers }
+        return other == .servers ? own < others : own * 1.5 + .milliseconds(2) < others
+    }
+
+    private func best(of paths: [Path]) -> Path? {
+        paths.reduce(nil) { best, path in best.flatMap { self.favours(path, over: $0) ? nil : $0 } ?? path }
+    }
+
+    /// A link that has not lost before needs no trial.
+    private mutating func takeFirstGuess() {
+        let fresh: [Path] = self.options.filter {
+            $0 != .servers && self.records[$0]?.rate == nil && self.favours($0, over: self.chosen)
+        }
+        guard self.trial == nil, let path = self.best(of: fresh) else { return }
+        self.choose(path, self.chosen == .servers ? .first : .shorterRoundTrip)
+    }
+
+    // MARK: Trials
+
+    private func holdsBack(_ sample: Sample, on path: Path) -> Bool {
+        let empty: Duration = self.records[path]?.roundTrip ?? sample.roundTrip
+        return sample.isBacklogged || !sample.isMostlyReceiving && sample.roundTrip > empty * 1.5 + .milliseconds(2)
+    }
+
+    private func isWorthTrying(_ path: Path, against baseline: Double) -> Bool {
+        guard let record = self.records[path], let score = self.score(path) else { return false }
+        let isHeldBack: Bool = self.recent.allSatisfy { self.holdsBack($0, on: self.chosen) }
+        if isHeldBack, record.rate ?? 0 > 2 * baseline, self.clock >= self.lastTrial + Self.shortestWait { return true }
+        guard self.clock >= record.due else { return false }
+        if self.favours(path, over: self.chosen) { return true }
+        // A fast link is full too. Unless packets wait longer than the other path takes, there is no hurry.
+        return isHeldBack && (self.recent.allSatisfy { $0.roundTrip > score } || self.clock >= self.lastTrial + Self.firstWait)
+    }
+
+    private mutating func continueTrial(with sample: Sample) {
+        self.trial?.samples.append(sample)
+        guard let trial else { return }
+        let settled: [Sample] = Array(trial.samples.suffix(2))
+        let rate: Double = Self.rate(of: settled)
+        let isHeldBack: Bool = settled.contains { self.holdsBack($0, on: trial.path) }
+        if settled.count == 2, isHeldBack, sample.rate < trial.baseline / 2 { return self.failTrial() }
+        guard trial.samples.count == Self.trialSamples else { return }
+        let isFaster: Bool = rate >= trial.baseline * (trial.path == .servers ? Self.gain.servers : Self.gain.link)
+        let wins: Bool = isFaster || trial.isFavoured && (!isHeldBack || rate >= trial.baseline * Self.gain.favoured)
+        self.endTrial()
+        guard wins else { return self.setAside(trial.path, rate: rate) }
+        self.records[trial.path]?.rate = nil
+        self.setAside(self.chosen, rate: trial.baseline)
+        self.choose(trial.path, isFaster ? .faster(rate, than: trial.baseline) : .shorterRoundTrip)
+    }
+
+    private mutating func endTrial() {
+        if self.trial.take() != nil { (self.lastTrial, self.recent) = (self.clock, []) }
+    }
+
+    /// Each time for longer, so that the choice settles.
+    private mutating func setAside(_ path: Path, rate: Double) {
+        var record: Record = self.records[path] ?? Record()
+        (record.rate, record.due, record.wait) = (rate, self.clock + record.wait, min(record.wait * 4, Self.longestWait))
+        self.records[path] = record
+    }
+
+    private mutating func choose(_ path: Path, _ reason: Reason) { (self.chosen, self.reason, self.recent) = (path, reason, []) }
+
+    private static func rate(of samples: [Sample]) -> Double {
+        let total: Duration = samples.reduce(.zero) { $0 + $1.duration }
+        return samples.reduce(0) { $0 + $1.rate * ($1.duration / total) }
+    }
+}
