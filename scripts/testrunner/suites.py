@@ -81,7 +81,9 @@ FAST = [
         as_root(system("node_network -m 'not load'"), Load.WAITING),
         as_root(system("node_network -m load"), name="loads"),
     ]),
-    Suite("paths", "direct links, dialled workers and ordinary Nodes", DEBUG, 1200, [as_root(system("paths"), Load.WAITING)]),
+    Suite("paths", "direct links, dialled workers and ordinary Nodes", DEBUG, 1200, [
+        as_root(system("paths"), Load.WAITING), as_root(system("path_choice"), Load.WAITING, "choice"),
+    ]),
     Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
         as_root(f"scripts/test-systemd '{UNDER_SYSTEMD}'", Load.WAITING, "services"),

@@ -89,13 +89,23 @@ class Topology:
             self._ip(INTERNET, f"route replace {network} via {self.ipv6_addresses[router]}")
 
     def site(self, router: str, outside: str, uplink: str = INTERNET, **hosts: str) -> None:
-        """Hosts behind NAT. The router's chain `in` of the table `nat` takes rules for port forwarding."""
+        """Hosts behind a NAT that chooses ports at random, which no simultaneous open crosses; see also `set_nat`.
+
+        The router's chain `in` of the table `nat` takes rules for port forwarding.
+        """
         Topology.host(self, router, outside, uplink)
         run(*self.launcher(router), "nft", """table ip nat {
-            chain out { type nat hook postrouting priority 100; oif eth0 masquerade; }
+            chain out { type nat hook postrouting priority 100; oif eth0 masquerade fully-random; }
             chain in { type nat hook prerouting priority -100; }; }""")
         for name, address in hosts.items():
             self.host(name, address, router)
+
+    def set_nat(self, router: str, keeps_ports: bool, drops: bool) -> None:
+        """Changes a site's router. If it does not drop a SYN that nobody has asked for, it answers with a reset."""
+        wall = "iif eth0 ct state != established drop;" if drops else ""
+        run(*self.launcher(router), "nft", f"""flush chain ip nat out
+            add rule ip nat out oif eth0 masquerade {"" if keeps_ports else "fully-random"}
+            table ip wall {{ chain in {{ type filter hook input priority 0; {wall} }}; }}""")
 
     def cable(self, device: str, **ends: str) -> None:
         """Joins two namespaces, each with its address in a /24. The device has the same name in both."""

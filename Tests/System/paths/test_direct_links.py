@@ -133,6 +133,7 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
         wait_for("w2 drops the forged packet", is_dropped)
 
     # w3 has the LAN address of w2, so w1 dials w2 in its place.
+    refused = world["w2"].admin.counter('gotunnel_handshake_failures_total{reason="authentication"}')
     world.site("far", "192.0.2.11", w3=W2)
     world.join("w3")
     assert "w3" not in world.paths("w1")
@@ -142,7 +143,9 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     assert world.is_direct("w1", "w2")
     assert "w1 > c1 > w3: " in (relayed := world.type("w1", "ping", "w3").stdout)
     assert f"(not direct: {W2}:{PORT}: another machine answers" in relayed
-    assert "w1 > w2: " in world.type("w1", "ping", "w2").stdout
+    assert f"(at {W2}: no other path has proved better)" in world.type("w1", "ping", "w2").stdout
+    assert world["w2"].admin.counter('gotunnel_handshake_failures_total{reason="authentication"}') == refused
+    assert "wrong or unknown token" not in world.children.log_path("w2").read_text()
     assert "no other worker named w9" in world.type("w1", "ping", "w9").stderr
     assert world["w1"].admin.counter('gotunnel_paths{state="direct"}') == 1
     assert world["w1"].admin.counter('gotunnel_paths{state="unreachable"}') == 1
