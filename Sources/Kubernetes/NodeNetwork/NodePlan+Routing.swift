@@ -13,7 +13,7 @@ extension NodePlan {
     /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
     static let kubeProxyMark: UInt32 = 0x4000
 
-    /// The first has the `tunnelledHosts`, and the second all that the device reaches.
+    /// The first has the `tunnelledHosts`, and the second all that the device reaches, in IPv6 without those.
     static func tables(_ intercept: InterceptSettings) -> ClosedRange<UInt32> {
         (UInt32(intercept.routeTable) + 1)...(UInt32(intercept.routeTable) + 2)
     }
@@ -47,8 +47,11 @@ extension NodePlan {
             }
         }
         if self.hasDefaultRoute { all += routes(to: [self.family.everything], in: Route.mainTable) }
-        all += routes(to: self.routedHosts.map { CIDR($0) }, in: self.fullTable)
-        return all + routes(to: self.tunnelledHosts.map { CIDR($0) }, in: self.tunnelledTable)
+        // IPv6 learns a path MTU for one route only, and a socket may look its route up before it has a source, and after.
+        let tunnelled: [IPAddress] = self.tunnelledHosts
+        let excluded = Set(self.family == .ipv6 ? tunnelled : [])
+        all += routes(to: self.routedHosts.filter { !excluded.contains($0) }.map { CIDR($0) }, in: self.fullTable)
+        return all + routes(to: tunnelled.map { CIDR($0) }, in: self.tunnelledTable)
     }
 
     /// `first` is in the order in which they are safe to add. `last` has one priority, and must follow all others of it, in order.
@@ -120,14 +123,16 @@ extension NodePlan {
     /// The hosts' tables apply to whatever is forwarded, has the node address, is marked, or has no source yet. So the replies of a
     /// connection that came in over the host's own network go back the same way, and ARP and `rp_filter` see nothing unusual.
     private var hostRules: [RoutingRule] {
-        let priority = self.priorities.lookups
-        let forwarded = RoutingRule(
-            priority: priority, action: .lookUp(table: self.tunnelledTable), isForOwnPackets: true, isInverted: true)
-        // In IPv6, `sourcelessRules` include that.
-        return (self.family == .ipv4 ? [forwarded] : []) + [
-            RoutingRule(priority: priority, action: self.lookUpAll, source: CIDR(self.assignment.address)),
-            RoutingRule(priority: priority, action: self.lookUpAll, mark: self.mark, mask: ~Self.kubeProxyMark),
-        ]
+        let (priority, tunnelled): (UInt32, RoutingRule.Action) = (self.priorities.lookups, .lookUp(table: self.tunnelledTable))
+        func rules(_ action: RoutingRule.Action) -> [RoutingRule] {
+            [
+                RoutingRule(priority: priority, action: action, source: CIDR(self.assignment.address)),
+                RoutingRule(priority: priority, action: action, mark: self.mark, mask: ~Self.kubeProxyMark),
+            ]
+        }
+        // In IPv6, `sourcelessRules` include what is forwarded.
+        let forwarded = RoutingRule(priority: priority, action: tunnelled, isForOwnPackets: true, isInverted: true)
+        return (self.family == .ipv4 ? [forwarded] : rules(tunnelled)) + rules(self.lookUpAll)
     }
 
     /// For what has no source yet. IPv6 has no selector for that, so there this machine's packets with a source skip these rules.
@@ -135,15 +140,17 @@ extension NodePlan {
     /// No rule may have only some of an earlier one's selectors, and the same action: deleting it would delete the other.
     private var sourcelessRules: [RoutingRule] {
         guard self.isRemote else { return [] }
-        let priority: UInt32 = self.priorities.lookups
-        var rules = [RoutingRule(priority: priority, action: .lookUp(table: self.tunnelledTable))] + self.datagramRules
+        let (priority, tunnelled): (UInt32, RoutingRule.Action) = (self.priorities.lookups, .lookUp(table: self.tunnelledTable))
         guard self.family == .ipv6 else {
+            var rules: [RoutingRule] = [RoutingRule(priority: priority, action: tunnelled)] + self.datagramRules
             for index in rules.indices { rules[index].source = CIDR(.any) }
             return rules
         }
-        return ["::/1", "8000::/1"].map {
-            RoutingRule(priority: priority, action: .goto(self.priorities.end), source: CIDR($0), isForOwnPackets: true)
-        } + rules
+        let halves: [CIDR?] = [CIDR("::/1"), CIDR("8000::/1")]
+        return halves.map {
+            RoutingRule(priority: priority, action: .goto(self.priorities.end), source: $0, isForOwnPackets: true)
+        }
+            + halves.map { RoutingRule(priority: priority, action: tunnelled, destination: $0) } + self.datagramRules
     }
 
     /// A mark comes too late to choose the source. That matters for an overlay, which may bypass conntrack and so is not

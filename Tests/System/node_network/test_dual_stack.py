@@ -29,6 +29,7 @@ from .world import LAN_IPV6, ORDINARY, SERVERS, WORKERS, DualStackWorld
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
 
 WORKERS_RANGE = "fd6b:3e91:c427::/96"
+IPV6_MTU = 24
 
 
 @pytest.fixture(scope="module")
@@ -62,6 +63,24 @@ def test_the_filter_admits_the_same_ports(site):
     for target in "c1", ORDINARY, "w2":
         assert ask("w1", site.node(target, 6), SSH_PORT) == "ConnectionRefusedError"
     assert ask("c1", site.node("w1", 6), SSH_PORT) == f"w1 {LAN_IPV6['c1']}"
+
+
+@pytest.mark.parametrize(("source", "target"), [("w1", "c1"), ("c1", "w1")])
+def test_a_datagrams_sender_learns_the_path_mtu(site, source, target):
+    """As to a NodePort, behind which the overlay has less room."""
+    run(target, "ip link add narrow up mtu 1300 type veth peer name other", "ip link set other up",
+        "ip route add fd00:99::/64 dev narrow", """nft table ip6 service { chain in { type nat hook prerouting priority -100 ;
+            udp dport 30009 dnat to fd00:99::1 ; } ; }""")
+
+    def path_mtu():
+        with connect(source, site.node(target, 6), 30009, socket.SOCK_DGRAM) as sender:
+            mtu = sender.getsockopt(socket.IPPROTO_IPV6, IPV6_MTU)
+            sender.send(bytes(1_400))
+            return mtu
+
+    site.wait("a new socket knows it", lambda: path_mtu() == 1_300)
+    run(target, "ip link delete narrow", "nft delete table ip6 service")
+    run(source, "ip -6 route flush cache table all")
 
 
 def send_raw(host, source, target, extension=b""):
