@@ -84,6 +84,16 @@ import TunnelWire
         #expect(index.neighbours(of: "w1").count == 10)
     }
 
+    /// All sites use the same two LAN ranges.
+    @Test func aThousandWorkersInSitesOfFourHaveThreeNeighboursEach() {
+        var index = SiteIndex()
+        for number in 0..<1_000 { _ = index.set(Self.locator(behind: UInt8(number / 4), subnet: number % 2), of: "w\(number)") }
+        for number in 0..<1_000 {
+            let site = (0..<4).map { number / 4 * 4 + $0 }
+            #expect(index.neighbours(of: "w\(number)") == site.filter { $0 != number }.map { "w\($0)" }.sorted())
+        }
+    }
+
     @Test func inALargeSiteNeighboursAreBoundedAndMutual() {
         var index = SiteIndex()
         let names = (1...100).map { "w\($0)" }
