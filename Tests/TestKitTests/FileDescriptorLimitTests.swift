@@ -9,12 +9,14 @@ import Glibc
 
 @Suite("File descriptor limits")
 struct FileDescriptorLimitTests {
-    /// On request, opens as many files as it can, prints the count and the error, and closes them.
+    /// On request, opens as many files as it can, closes them, and only then prints the count and the error: the next limit
+    /// is computed from the descriptors that are open.
     static let opener = [
         "perl", "-e",
         """
         $| = 1; use POSIX; $SIG{USR1} = sub { my @f; my $n = 0; while ($n < 100) { open(my $f, '<', '/dev/null') or last; \
-        push @f, $f; $n++ } print "$n ", ($n < 100 ? $!+0 : 0), "\\n"; }; print "ready\\n"; sleep 60 while 1
+        push @f, $f; $n++ } my $error = $n < 100 ? $!+0 : 0; @f = (); print "$n $error\\n"; }; \
+        print "ready\\n"; sleep 1 while 1
         """,
     ]
 
