@@ -21,7 +21,7 @@ private struct Model {
         }
     }
 
-    static let (first, second) = (Self.link(1), Self.link(2))
+    static let (first, second) = (Path.link(Self.pair(1)), Path.link(Self.pair(2)))
 
     var lines: [Path: Line]
     /// What the pods would send.
@@ -35,8 +35,8 @@ private struct Model {
     private var echoes: [(arrival: Instant, serial: UInt32, bytes: UInt64, clock: UInt64)] = []
     private var rng: SeededGenerator
 
-    static func link(_ number: UInt32) -> Path {
-        .link(AddressPair(local: IPAddress(ipv4: number), remote: IPAddress(ipv4: number + 100)))
+    static func pair(_ number: UInt32) -> AddressPair {
+        AddressPair(local: IPAddress(ipv4: number), remote: IPAddress(ipv4: number + 100))
     }
 
     init(_ lines: [Path: Line], seed: UInt64 = 1) {
@@ -94,6 +94,19 @@ private struct Model {
     private static let relay = Model.Line(mbit: 9, milliseconds: 30)
     private static let lan = Model.Line(mbit: 1_000, milliseconds: 0.3)
 
+    private static func sample(mbit: Double, milliseconds: Int) -> PathChooser.Sample {
+        PathChooser.Sample(duration: .milliseconds(500), rate: mbit * 125_000, roundTrip: .milliseconds(milliseconds))
+    }
+
+    /// A link that was fast and full, and has just begun its trial against the servers because it has stalled.
+    private static func stalled() -> PathChooser {
+        var chooser = Model([.servers: Self.relay, Model.first: Self.lan]).chooser
+        chooser.observe(roundTrip: .milliseconds(30), of: .servers)
+        for _ in 0..<2 { chooser.observe(Self.sample(mbit: 1_000, milliseconds: 90)) }
+        for _ in 0..<3 where !chooser.isInTrial { chooser.observe(Self.sample(mbit: 0.1, milliseconds: 3_000)) }
+        return chooser
+    }
+
     @Test func aThrottledLinkYieldsAndIsTakenAgainOnceItHasRecovered() {
         var model = Model([.servers: Self.relay, Model.first: .init(mbit: 0.25, milliseconds: 10)])
         #expect(model.chooser.chosen == Model.first)
@@ -110,6 +123,45 @@ private struct Model {
         var model = Model([.servers: Self.relay, Model.first: .init(mbit: 0.005, milliseconds: 10)])
         model.run(seconds: 10)
         #expect(model.chooser.chosen == .servers)
+    }
+
+    /// The connections inside go on only when their retransmission timers expire, and a busy CPU delays the probes.
+    @Test(arguments: [0, 3, 16]) func aTrialAfterAStallWaitsForTheConnectionsInside(idleSamples: Int) {
+        var chooser = Self.stalled()
+        #expect(chooser.current == .servers)
+        for _ in 0..<idleSamples { chooser.observe(Self.sample(mbit: 0, milliseconds: 80)) }
+        for _ in 0..<4 { chooser.observe(Self.sample(mbit: 9, milliseconds: 35)) }
+        #expect(chooser.chosen == .servers)
+    }
+
+    @Test func aTrialThatGetsNoTrafficEnds() {
+        var chooser = Self.stalled()
+        for _ in 0..<28 { chooser.observe(Self.sample(mbit: 0, milliseconds: 30)) }
+        #expect(!chooser.isInTrial)
+    }
+
+    @Test func aLinkThatTimesOutDuringATrialDoesNotReturnAsANewOne() {
+        var chooser = Self.stalled()
+        chooser.setLinks([])
+        chooser.setLinks([Model.pair(1)])
+        chooser.observe(roundTrip: .milliseconds(1), of: Model.first)
+        #expect(chooser.current == .servers)
+    }
+
+    @Test func whatGoesAroundAStalledLinkIsNotItsRate() {
+        var (meter, chooser) = (PathMeter(), Model([.servers: Self.relay, Model.first: Self.lan]).chooser)
+        chooser.observe(roundTrip: .milliseconds(30), of: .servers)
+        var now = Instant(nanoseconds: 0)
+        for _ in 0..<100 where !chooser.isInTrial {
+            now = now + .milliseconds(100)
+            meter.count(sent: 1_000, received: 0)
+            meter.count(sent: 1_000_000, received: 0, isDiverted: true)
+            meter.noteBacklog()
+            _ = meter.probes(for: chooser, pace: nil, now: now)
+            meter.timePassed(now: now, into: &chooser)
+        }
+        for _ in 0..<4 { chooser.observe(Self.sample(mbit: 9, milliseconds: 35)) }
+        #expect(chooser.reason == .faster(9 * 125_000, than: 10_000))
     }
 
     @Test func aLossyLinkYields() {

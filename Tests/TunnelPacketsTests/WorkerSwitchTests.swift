@@ -72,6 +72,17 @@ import TunnelWire
         #expect((server.runs, direct.runs) == ([[packet(to: 2)]], [[packet(to: 2, length: 21)]]))
     }
 
+    @Test func whatAServerRelaysIsCountedApart() throws {
+        let worker = WorkerSwitch(device: Recorder())
+        (worker.address, worker.onTraffic) = (2, {})
+        let (direct, relayed) = (packet(from: 1, to: 2), packet(from: 1, to: 2, length: 100))
+        worker.receive([direct], from: 1)
+        worker.receive([relayed])
+        let traffic = try #require(worker.takeTraffic()[1])
+        #expect(traffic.relayedBytes == relayed.payload.readableBytes)
+        #expect(traffic.receivedBytes == traffic.relayedBytes + direct.payload.readableBytes)
+    }
+
     @Test func aHoldDelaysBothDirectionsAndLosesNothing() {
         let (device, server) = (Recorder(), Recorder())
         let worker = WorkerSwitch(device: device)

@@ -11,6 +11,8 @@ package final class WorkerSwitch {
         package var packets: Int = 0
         package var sentBytes: Int = 0
         package var receivedBytes: Int = 0
+        /// The part of `receivedBytes` that has come through a server.
+        package var relayedBytes: Int = 0
         /// Some went through a server because the chosen direct link did not answer.
         package var hasFailedOver: Bool = false
     }
@@ -107,8 +109,8 @@ package final class WorkerSwitch {
             guard self.isOwn(first.destination), worker == nil || sender == worker else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
             }
-            guard run.contains(where: \.isSignal) else { return self.deliver(run, from: sender) }
-            self.deliver(run.filter { !$0.isSignal }[...], from: sender)
+            guard run.contains(where: \.isSignal) else { return self.deliver(run, from: sender, isRelayed: worker == nil) }
+            self.deliver(run.filter { !$0.isSignal }[...], from: sender, isRelayed: worker == nil)
             guard let sender else { return }
             for signal in run.compactMap(PairSignal.init) {
                 if worker == nil { self.onSignal?(signal, sender) } else { onSignal?(signal) }
@@ -116,9 +118,14 @@ package final class WorkerSwitch {
         }
     }
 
-    private func deliver(_ run: ArraySlice<Packet>, from sender: NodeAddress?) {
+    private func deliver(_ run: ArraySlice<Packet>, from sender: NodeAddress?, isRelayed: Bool) {
         guard !run.isEmpty else { return }
-        if let sender { self.count(run, for: sender) { $0.receivedBytes += $1 } }
+        if let sender {
+            self.count(run, for: sender) {
+                $0.receivedBytes += $1
+                if isRelayed { $0.relayedBytes += $1 }
+            }
+        }
         if let monitor { run.forEach(monitor) }
         if self.heldSince == nil { self.device.write(run) } else { self.held.incoming.append(contentsOf: self.copiesToHold(run)) }
     }

@@ -63,9 +63,9 @@ def test_the_faster_network_wins_and_then_the_servers(world):
     throttle("w1", "eth0", W2)
     with flood("w1", world.node("w2")):
         wait_for_address(world, "w1", "w2", W2_SECOND, "")
-        assert f"(at {W2_SECOND}: it " in world.type("w1", "ping", "w2").stdout
+        assert f"(at {W2_SECOND}: " in world.type("w1", "ping", "w2").stdout
         throttle("w1", "storage", W2_SECOND)
-        wait_for("the servers have won", lambda: "the direct link is slower: " in world.paths("w1")["w2"].get("reason", ""))
+        wait_for("the servers have won", lambda: "slower" in world.paths("w1")["w2"].get("reason", ""))
         wait_for("the metric says so", lambda: world["w1"].admin.counter('gotunnel_paths{state="slower"}') == 1)
     world.children.kill("c1")
     world.wait_until_connected("w1", "w2")

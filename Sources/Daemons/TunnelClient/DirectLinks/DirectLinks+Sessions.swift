@@ -48,7 +48,7 @@ extension DirectLinks: LinkHost {
             side: side, key: key, peer: peer, configuration: self.servers.settings.sessionConfiguration,
             environment: self.servers.environment)
         session.driver.onPackets = { [weak self, weak session] packets in
-            if packets.contains(where: { !$0.isSignal }) { session?.hasReceived = true }
+            session?.count(received: packets)
             self?.workerSwitch.receive(packets, from: address) { self?.receive($0, from: address, on: session) }
         }
         session.onEnd = { [weak self] end in self?.ended(session, of: address, end) }

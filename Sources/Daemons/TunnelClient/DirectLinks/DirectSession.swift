@@ -28,6 +28,8 @@ final class DirectSession: SessionDelegate {
     /// When it last carried packets, roughly.
     var lastUsed: Instant = .now
     var hasReceived: Bool = false
+    /// Of packets, without signals.
+    private(set) var receivedBytes: Int = 0
     var onEnd: ((SessionEnd) -> Void)?
     var onRoundTrip: ((Duration) -> Void)?
     private(set) var roundTrip: Duration?
@@ -44,6 +46,13 @@ final class DirectSession: SessionDelegate {
         self.id = .random(using: &rng)
         self.secret = .generate(using: &rng)
         self.driver.delegate = self
+    }
+
+    func count(received packets: [Packet]) {
+        for packet in packets where !packet.isSignal {
+            self.receivedBytes += packet.payload.readableBytes
+            self.hasReceived = true
+        }
     }
 
     /// Does not call `onEnd`.

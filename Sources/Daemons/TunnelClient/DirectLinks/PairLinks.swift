@@ -17,6 +17,8 @@ final class PairLinks {
     var hasBeenUp: Bool = false
     private var chooser = PathChooser()
     private var meter = PathMeter()
+    /// Received through the servers.
+    private var relayedBytes: Int = 0
     private var lastTraffic: Instant = .now
     private var reported: PathChooser.Path?
     private let address: NodeAddress
@@ -67,11 +69,13 @@ final class PairLinks {
         self.sessions.last { $0.isUsable && $0.addresses.map(PathChooser.Path.link) == path }
     }
 
-    /// The chosen link, or while that does not answer, another that does.
+    private var answering: [DirectSession] { self.usable.filter { !$0.isBeingTested && $0.driver.isReadyForPackets } }
+
+    /// The chosen link, or while that does not answer, another that does and has not proved slow.
     var active: DirectSession? {
         guard let chosen = self.session(for: self.chooser.current), !chosen.isBeingTested else { return nil }
-        return chosen.driver.isReadyForPackets
-            ? chosen : self.usable.last { !$0.isBeingTested && $0.driver.isReadyForPackets } ?? chosen
+        guard !chosen.driver.isReadyForPackets else { return chosen }
+        return self.answering.last { $0.addresses.map { self.chooser.hasLost(.link($0)) } == false } ?? chosen
     }
 
     /// The link to keep, even if the servers are better.
@@ -82,7 +86,12 @@ final class PairLinks {
 
     func route() {
         let active: DirectSession? = self.active
-        self.workerSwitch.directLinks[self.address] = (active ?? self.best).map { .init($0.driver, isChosen: active != nil) }
+        if active?.driver.isReadyForPackets != true, let spare = self.answering.last {
+            // A slow link is still better than none, if the servers do not answer either.
+            self.workerSwitch.directLinks[self.address] = .init(spare.driver, isChosen: false)
+        } else {
+            self.workerSwitch.directLinks[self.address] = (active ?? self.best).map { .init($0.driver, isChosen: active != nil) }
+        }
     }
 
     func spares(now: Instant) -> [DirectSession] {
@@ -97,7 +106,14 @@ final class PairLinks {
             self.chooser = PathChooser()
             self.linksChanged()
         }
-        self.meter.count(sent: traffic.sentBytes, received: traffic.receivedBytes)
+        let current: DirectSession? = self.session(for: self.chooser.current)
+        let isDiverted: Bool = traffic.hasFailedOver || self.active !== current || current?.driver.isReadyForPackets == false
+        // A slow link would otherwise stay chosen, and unused, for as long as it is too slow for its loop test.
+        if traffic.sentBytes > 0, let current, current.isBeingTested, current.driver.isReadyForPackets {
+            self.meter.noteBacklog()
+        }
+        self.meter.count(sent: traffic.sentBytes, received: traffic.receivedBytes, isDiverted: isDiverted)
+        self.relayedBytes += traffic.relayedBytes
         if traffic.sentBytes > 0 { self.active?.lastUsed = now }
         for session in self.sessions where exchange(&session.hasReceived, with: false) { session.lastUsed = now }
     }
@@ -116,7 +132,9 @@ final class PairLinks {
     /// - Parameter session: nil if it has come through a server.
     func receive(_ signal: PairSignal, on session: DirectSession?, now: Instant) {
         switch signal {
-        case .probe(let serial): self.send(self.meter.echo(to: serial, now: now), by: session?.driver ?? self.link(of: .servers))
+        case .probe(let serial):
+            let echo: PairSignal = PathMeter.echo(to: serial, bytes: session?.receivedBytes ?? self.relayedBytes, now: now)
+            self.send(echo, by: session?.driver ?? self.link(of: .servers))
         case .echo(let serial, let bytes, let clock):
             let before: PathChooser.Path = self.chooser.current
             self.meter.receive(serial: serial, bytes: bytes, clock: clock, now: now, into: &self.chooser)

@@ -26,6 +26,9 @@ struct PathChooser {
         var isBacklogged: Bool = false
         /// Far more has come the other way, so a long round trip says nothing about this direction.
         var isMostlyReceiving: Bool = false
+
+        /// By more than a busy CPU would explain.
+        fileprivate func isFarQuicker(than other: Duration) -> Bool { self.roundTrip * 10 + .milliseconds(100) < other }
     }
 
     enum Reason: Equatable {
@@ -48,8 +51,11 @@ struct PathChooser {
     private struct Trial {
         let path: Path
         let baseline: Double
+        /// The latest on the chosen path.
+        let roundTrip: Duration
         let isFavoured: Bool
         var samples: [Sample] = []
+        var idleSamples: Int = 0
     }
 
     private static let firstWait: Duration = .seconds(60)
@@ -60,6 +66,8 @@ struct PathChooser {
     private static let baselineSamples: Int = 3
     /// The first two give the connections inside time to speed up.
     private static let trialSamples: Int = 4
+    /// A trial waits this many samples for the connections inside, whose retransmission timers have backed off on a stalled path.
+    private static let idleSampleLimit: Int = 24
     /// What a trial has to deliver, as a multiple of the baseline.
     private static let gain: (favoured: Double, link: Double, servers: Double) = (0.9, 1.3, 1.5)
     private static let recordLimit: Int = 32
@@ -81,12 +89,17 @@ struct PathChooser {
 
     func roundTrip(of path: Path) -> Duration? { self.records[path]?.roundTrip }
 
+    /// Whether it has lost against another path, and not won since.
+    func hasLost(_ path: Path) -> Bool { self.records[path]?.rate != nil }
+
     /// - Parameter preferred: those of `links` that the operator prefers. While there is one, no other path is used.
     mutating func setLinks(_ links: [AddressPair], preferred: [AddressPair] = []) {
         self.options = preferred.isEmpty ? links.map(Path.link) + [.servers] : preferred.map(Path.link)
         if self.records.count > Self.recordLimit { self.records = self.records.filter { self.options.contains($0.key) } }
         if !self.options.contains(self.current) { self.endTrial() }
         if !self.options.contains(self.chosen) {
+            // A link can be so slow that it times out before its trial has ended. It must not come back as a new one.
+            if let trial { self.setAside(self.chosen, rate: trial.baseline) }
             self.endTrial()
             // Not a link that has lost against the servers.
             let usable: [Path] = self.options.filter { $0 == .servers || self.records[$0]?.due ?? .zero <= self.clock }
@@ -109,12 +122,14 @@ struct PathChooser {
         let known: Duration = self.records[self.current]?.roundTrip ?? sample.roundTrip
         self.records[self.current, default: Record()].roundTrip = min(known, sample.roundTrip)
         guard self.trial == nil else { return self.continueTrial(with: sample) }
-        self.recent = self.recent.suffix(Self.baselineSamples - 1) + [sample]
+        // Samples from before a stall would flatter the path.
+        self.recent = self.recent.suffix(Self.baselineSamples - 1).filter { !$0.isFarQuicker(than: sample.roundTrip) } + [sample]
         guard self.recent.count == Self.baselineSamples else { return }
         let baseline: Double = Self.rate(of: self.recent)
         guard let path = self.best(of: self.options.filter { $0 != self.chosen && self.isWorthTrying($0, against: baseline) })
         else { return }
-        self.trial = Trial(path: path, baseline: baseline, isFavoured: self.favours(path, over: self.chosen))
+        let isFavoured: Bool = self.favours(path, over: self.chosen)
+        self.trial = Trial(path: path, baseline: baseline, roundTrip: sample.roundTrip, isFavoured: isFavoured)
     }
 
     /// The path of a trial has not answered in time.
@@ -144,7 +159,7 @@ struct PathChooser {
     /// A link that has not lost before needs no trial.
     private mutating func takeFirstGuess() {
         let fresh: [Path] = self.options.filter {
-            $0 != .servers && self.records[$0]?.rate == nil && self.favours($0, over: self.chosen)
+            $0 != .servers && !self.hasLost($0) && self.favours($0, over: self.chosen)
         }
         guard self.trial == nil, let path = self.best(of: fresh) else { return }
         self.choose(path, self.chosen == .servers ? .first : .shorterRoundTrip)
@@ -167,7 +182,16 @@ struct PathChooser {
         return isHeldBack && (self.recent.allSatisfy { $0.roundTrip > score } || self.clock >= self.lastTrial + Self.firstWait)
     }
 
+    /// It carries little, but with a far shorter round trip, so the sender has paused and the path is not to blame.
+    private static func isIdle(_ sample: Sample, in trial: Trial) -> Bool {
+        !sample.isBacklogged && sample.rate <= trial.baseline * Self.gain.servers && sample.isFarQuicker(than: trial.roundTrip)
+    }
+
     private mutating func continueTrial(with sample: Sample) {
+        if let trial, trial.idleSamples < Self.idleSampleLimit, Self.isIdle(sample, in: trial) {
+            self.trial?.idleSamples += 1
+            return
+        }
         self.trial?.samples.append(sample)
         guard let trial else { return }
         let settled: [Sample] = Array(trial.samples.suffix(2))

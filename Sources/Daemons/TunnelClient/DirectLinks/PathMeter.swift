@@ -22,6 +22,8 @@ struct PathMeter {
     /// In bytes, by all paths.
     private(set) var sent: Int = 0
     private(set) var received: Int = 0
+    /// The part of `sent` that has taken another path, because the current one was silent.
+    private var diverted: Int = 0
     private var path: Path = .servers
     private var last: (time: Instant, sent: Int) = (.distantPast, 0)
     private var estimate: (time: Instant, sent: Int) = (.distantPast, 0)
@@ -33,7 +35,8 @@ struct PathMeter {
     private var isBacklogged: Bool = false
     private var interval: Duration = Self.shortestInterval
 
-    mutating func count(sent: Int, received: Int) {
+    mutating func count(sent: Int, received: Int, isDiverted: Bool = false) {
+        if isDiverted { self.diverted += sent }
         self.sent += sent
         self.received += received
     }
@@ -45,7 +48,10 @@ struct PathMeter {
     mutating func probes(for chooser: PathChooser, pace: Duration?, now: Instant) -> [(Path, PairSignal)] {
         self.interval = max(Self.shortestInterval, (chooser.roundTrip(of: chooser.current) ?? .zero) * 4)
         let isNew: Bool = exchange(&self.path, with: chooser.current) != chooser.current
-        if isNew { (self.reading, self.heardAt) = (nil, now) }
+        if isNew {
+            (self.reading, self.heardAt) = (nil, now)
+            self.pending.removeAll { $0.path == chooser.current }
+        }
         // A path that has all but stopped would never get to its next probe.
         let isStuck: Bool =
             self.isBacklogged && !self.pending.contains { $0.path == self.path } && now >= self.last.time + self.interval * 4
@@ -81,15 +87,16 @@ struct PathMeter {
         guard self.isBacklogged, let oldest = self.pending.first(where: { $0.path == self.path }),
             now > oldest.time + self.interval * 3, now >= self.estimate.time + self.interval
         else { return }
-        let (time, sent): (Instant, Int) = exchange(&self.estimate, with: (now, self.sent))
+        let (time, sent): (Instant, Int) = exchange(&self.estimate, with: (now, self.sent - self.diverted))
         guard time > oldest.time else { return }
         self.isBacklogged = false
-        let rate: Double = Double(self.sent - sent) / (now - time).inSeconds
+        let rate: Double = Double(self.estimate.sent - sent) / (now - time).inSeconds
         chooser.observe(PathChooser.Sample(duration: now - time, rate: rate, roundTrip: now - oldest.time, isBacklogged: true))
     }
 
-    func echo(to serial: UInt32, now: Instant) -> PairSignal {
-        .echo(serial: serial, bytes: UInt64(self.received), clock: UInt64(truncatingIfNeeded: now.nanoseconds / 1_000))
+    /// - Parameter bytes: received by the probe's path alone. A silent link must get no credit for what has gone around it.
+    static func echo(to serial: UInt32, bytes: Int, now: Instant) -> PairSignal {
+        .echo(serial: serial, bytes: UInt64(clamping: bytes), clock: UInt64(truncatingIfNeeded: now.nanoseconds / 1_000))
     }
 
     /// Passes on what an echo shows. The other worker may send any numbers.

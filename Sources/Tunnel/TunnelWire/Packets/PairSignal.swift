@@ -5,7 +5,7 @@ import NIOCore
 package enum PairSignal: Equatable, Sendable {
     /// Asks for an echo by the same path.
     case probe(serial: UInt32)
-    /// With the bytes that have arrived from the prober by all paths, and a monotonic clock in microseconds.
+    /// With the bytes that have arrived from the prober by that path, and a monotonic clock in microseconds.
     case echo(serial: UInt32, bytes: UInt64, clock: UInt64)
     /// The sender's operator prefers the link on which this arrives.
     case preferred
