@@ -71,7 +71,9 @@ def test_doctor_tries_both_families():
         node_network.assert_doctor_is_content(host)
     report = kubelab("exec", "c1", "gotunnelctl", "doctor", "--nodes", "--json").output()
     for worker in WORKERS:
-        assert f"by IPv6, 1500 bytes to {internal_ip(get('node', worker), 6)} and back, pod [fd00:244:" in report
+        # With Cilium, earlier tests leave the overlay's MTU as the worker's path MTU.
+        tried = f"bytes to {internal_ip(get('node', worker), 6)} and back, pod [fd00:244:"
+        assert any(f"by IPv6, {size} {tried}" in report for size in (1500, 1450))
 
 
 @pytest.mark.stage(Stage.DISRUPTIVE)
