@@ -186,7 +186,7 @@ private struct Model {
         #expect(model.chooser.chosen == Model.second)
     }
 
-    @Test(arguments: 1...5 as ClosedRange<UInt64>) func equalLinesDoNotFlap(seed: UInt64) {
+    @Test(arguments: sampled(1...5 as ClosedRange<UInt64>)) func equalLinesDoNotFlap(seed: UInt64) {
         var model = Model([.servers: Self.relay, Model.first: Self.relay, Model.second: Self.relay], seed: seed)
         model.run(seconds: 3_600)
         #expect(model.changes <= 2)
@@ -224,7 +224,7 @@ private struct Model {
     }
 
     /// The lines change every hour, which is longer than the longest wait.
-    @Test(arguments: 1...3 as ClosedRange<UInt64>) func afterAnyChangeItEndsOnALineThatIsNearlyTheBest(seed: UInt64) {
+    @Test(arguments: sampled(1...3 as ClosedRange<UInt64>)) func afterAnyChangeItEndsOnALineThatIsNearlyTheBest(seed: UInt64) {
         var (model, rng) = (Model([.servers: Self.relay], seed: seed), SeededGenerator(seed: seed))
         for _ in 0..<4 {
             for path in [.servers, Model.first, Model.second] {

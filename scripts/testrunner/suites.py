@@ -78,11 +78,12 @@ FAST = [
         Job(swift(LOADS), name="loads"),
     ]),
     Suite("node-network", "the node network in namespaces, without Kubernetes", DEBUG, 1200, [
-        as_root(system("node_network -m 'not load'"), Load.WAITING),
+        as_root(system("node_network -m 'not load and not long'"), Load.WAITING),
         as_root(system("node_network -m load"), name="loads"),
     ]),
     Suite("paths", "direct links, dialled workers and ordinary Nodes", DEBUG, 1200, [
-        as_root(system("paths"), Load.WAITING), as_root(system("path_choice"), Load.WAITING, "choice"),
+        as_root(system("paths -m 'not long'"), Load.WAITING),
+        as_root(system("path_choice -m 'not long'"), Load.WAITING, "choice"),
     ]),
     Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
@@ -97,7 +98,7 @@ FAST = [
         Job(swift(TEST_KIT, width=4), root=Root.OPTIONAL, name="test kit"),
     ]),
     Suite("node", "egress and interception under the units", DEBUG, 600, [as_root(system("node"), Load.WAITING)]),
-    Suite("remote", "a sudo user through the tunnel, and Ansible", DEBUG, 900, [as_root(system("remote"), Load.WAITING)]),
+    Suite("remote", "a sudo user through the tunnel", DEBUG, 900, [as_root(system("remote -m 'not long'"), Load.WAITING)]),
     Suite("stored", "machines that a release set up", DEBUG, 600, [as_root(system("stored"), Load.WAITING)]),
     Suite("pods", "the pod network in namespaces, without Kubernetes", DEBUG, 600, [as_root(system("pods"), Load.WAITING)]),
     Suite("everyday", "workers, expose, forward, connect and ping", DEBUG, 600, [Job(system("everyday"), Load.WAITING)]),
@@ -107,7 +108,7 @@ FAST = [
         Job("COMPRESSION=none " + system("packages -m 'not release_build'"), Load.WAITING, Root.OPTIONAL),
     ]),
     Suite("tooling", "the set-up and the test runner", [], 300, [Job(system("tooling"), Load.WAITING)]),
-    Suite("simulate", "a few simulated clusters", DEBUG, 1800, [Job(f"{CHAOS} simulate --seeds 4 --minutes 5", Load.COMPUTING)]),
+    Suite("simulate", "a few simulated clusters", DEBUG, 1800, [Job(f"{CHAOS} simulate --seeds 2 --minutes 5", Load.COMPUTING)]),
     Suite("chaos", "one scenario under an apiserver's traffic", DEBUG, 600, [
         Job(f'{CHAOS} run scripts/test-chaos.yaml --programs "$GOTUNNEL_PROGRAMS" --seed 1 --report reports/chaos/fast-tier'),
     ]),
@@ -137,6 +138,9 @@ LONG = [
     Suite("networks", "real balancers, proxies and other fronts", DEBUG, 1800, [as_root(system("networks"))]),
     Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [Job(system("dashboard"))]),
     Suite("ssh", "ssh, scp and rsync between four systemds", DEBUG, 900, [as_root(system("ssh"))]),
+    Suite("system-long", "the slow tests of node-network, paths and remote", DEBUG, 1200, [
+        as_root(system(f"{folder} -m long"), Load.WAITING, folder) for folder in ("paths", "path_choice", "node_network", "remote")
+    ]),
     Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [as_root(system("life -m long"))]),
     Suite("remedies", "following doctor ends each fault", DEBUG, 3600, [as_root(system("remedies"))]),
     Suite("engines", "both cluster engines, with a real etcd", DEBUG, 1800, [Job(IN_FULL + swift(ENGINES))]),

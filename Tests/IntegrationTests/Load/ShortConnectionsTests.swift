@@ -4,7 +4,7 @@ import Testing
 
 extension Integration.LoadTests {
     /// After many short connections the daemons use no more resources than after the first few hundred.
-    @Test("short connections leak nothing", .timeLimit(.minutes(15)))
+    @Test("short connections leak nothing", .long, .timeLimit(.minutes(15)))
     func shortConnections() async throws {
         let count = isLongRun ? 100_000 : 2_000
         let echo = try PlainSocket.listen()

@@ -4,7 +4,7 @@ import Testing
 extension Integration {
     /// iperf3, whose control connection and data connections all go through the forward.
     @Suite struct ThroughputTests {
-        @Test(arguments: [[], ["--reverse"], ["--bidir", "--parallel", "2"]])
+        @Test(.long, arguments: [[], ["--reverse"], ["--bidir", "--parallel", "2"]])
         func iperfThroughTheForward(direction: [String]) async throws {
             let iperf = try Programs.installed("iperf3")
             try await TemporaryFolder.with { folder in

@@ -19,6 +19,7 @@ from .world import ORDINARY
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
 
 
+@pytest.mark.long
 def test_every_pairing(hosts):
     check_every_pairing(hosts, [ON, OFF], "udpcsum")
 

@@ -117,6 +117,7 @@ def test_a_link_to_port_443_takes_no_other_connection_out_of_the_tunnel(world):
     assert ask("w2", "10.0.0.11", 443) == f"c1 {world.node('w2')}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("slow", ["w1", "w2"])
 def test_an_idle_link_has_the_slower_ends_heartbeat_and_no_probe(world, slow):
     """w1 dials first."""

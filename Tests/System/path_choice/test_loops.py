@@ -52,6 +52,7 @@ def assert_both_work_without_a_loop(world):
     assert not world.is_direct("w1", "w2")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("first", ["gotunnel", "nebula"])
 def test_nebula_runs_over_the_node_network(world, first):
     lay_out(world)

@@ -71,6 +71,7 @@ def test_three_controllers_with_resumption_upgrades_and_failover(world, report):
             world.wait_for_links("w1", 3)
 
 
+@pytest.mark.long
 def test_new_token_new_address_revocation_and_leave(world):
     set_up(world)
     world.join("w1", "--dial", W1)
@@ -110,6 +111,7 @@ def test_a_worker_that_dials_becomes_one_that_is_dialled(world):
     assert not run("w2", "ss -Htn state established dport = :17000")
 
 
+@pytest.mark.long
 def test_mistakes_get_one_line_and_change_nothing(world):
     set_up(world)
     world.machine("w1", "client")

@@ -83,6 +83,7 @@ def test_a_revoked_worker_loses_its_link_although_it_and_one_server_have_not_hea
         assert ask("w2", addresses["w1"], TRANSFER_PORT, timeout=1) == "TimeoutError"
 
 
+@pytest.mark.long
 def test_a_new_token_gets_a_new_key(world):
     def stored():
         return json.loads((world["w1"].state / "direct-links.json").read_text())["introductions"]
@@ -155,6 +156,7 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     assert [(row["destination"], row["via"]) for row in page] == [("w1 > w2", "direct"), ("w1 > w3", "servers")]
 
 
+@pytest.mark.long
 def test_the_cluster_and_each_worker_can_turn_them_off(world):
     set_up(world)
     with transfer_from("w1", world.node("w2")) as transfer:

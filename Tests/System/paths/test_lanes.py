@@ -45,6 +45,7 @@ def traffic(world, other="c1"):
         progress()
 
 
+@pytest.mark.long
 def test_only_a_long_and_busy_line_has_one(world):
     set_up(world)
     world.host("w2", "10.0.0.12")
@@ -106,6 +107,7 @@ def test_flows_that_change_connections_stay_in_order(world, report):
     assert lost <= overflows or not is_unbroken
 
 
+@pytest.mark.long
 def test_losing_either_connection_resets_nothing(world, report):
     @contextmanager
     def reset(port):
@@ -129,6 +131,7 @@ def test_losing_either_connection_resets_nothing(world, report):
             check_stream()
 
 
+@pytest.mark.long
 def test_it_returns_after_upgrades_and_ends_with_a_revocation(world):
     set_up(world)
     with traffic(world) as progress:
@@ -161,6 +164,7 @@ def test_on_a_direct_link(world):
         wait_for("w2 has closed both connections", lambda: not connections("w2", PORT) and lanes(world, "w2") == 0)
 
 
+@pytest.mark.long
 def test_for_a_dialled_worker(world):
     lay_out(world)
     world.init("c1")
@@ -171,6 +175,7 @@ def test_for_a_dialled_worker(world):
         wait_for_lane(world, "w1", "c1", PORT, spares=1)
 
 
+@pytest.mark.long
 @pytest.mark.needs("tinyproxy")
 def test_through_a_proxy(world):
     lay_out(world)
@@ -187,6 +192,7 @@ def test_through_a_proxy(world):
         wait_for_lane(world, "w1", "c1", 3128)
 
 
+@pytest.mark.long
 @pytest.mark.needs("nginx", "openssl")
 def test_through_a_websocket_front(world, monkeypatch):
     lay_out(world)

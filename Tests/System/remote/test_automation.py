@@ -11,6 +11,7 @@ from .fleet import ADDRESSES, AS_USER, HOME
 pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd", "sudo", "ansible-playbook")]
 
 
+@pytest.mark.long
 def test_the_playbook_changes_nothing_the_second_time(fleet):
     fleet.c1.path(f"{HOME}/gotunnel.yaml").write_text(code_block("docs/automation.md", "playbook"))
 

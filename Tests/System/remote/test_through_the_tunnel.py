@@ -82,6 +82,7 @@ def test_token_replacement_keeps_the_login(fleet):
     assert valid_tokens(fleet) == [stored_token(fleet)]
 
 
+@pytest.mark.long
 def test_token_replacement_killed_at_each_step(fleet):
     shutil.copy(Path(__file__).with_name("kill_after.py"), fleet.w1.path("/run"))
     for step in itertools.count(1):
