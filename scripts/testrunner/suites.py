@@ -139,7 +139,8 @@ LONG = [
     Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [Job(system("dashboard"))]),
     Suite("ssh", "ssh, scp and rsync between four systemds", DEBUG, 900, [as_root(system("ssh"))]),
     Suite("system-long", "the slow tests of node-network, paths and remote", DEBUG, 1200, [
-        as_root(system(f"{folder} -m long"), Load.WAITING, folder) for folder in ("paths", "path_choice", "node_network", "remote")
+        as_root(system(f"{folder} -m long"), Load.WAITING, folder)
+        for folder in ("paths", "path_choice", "node_network", "remote")
     ]),
     Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [as_root(system("life -m long"))]),
     Suite("remedies", "following doctor ends each fault", DEBUG, 3600, [as_root(system("remedies"))]),
