@@ -126,7 +126,7 @@ private struct Model {
     }
 
     /// The connections inside go on only when their retransmission timers expire, and a busy CPU delays the probes.
-    @Test(arguments: [0, 3, 16]) func aTrialAfterAStallWaitsForTheConnectionsInside(idleSamples: Int) {
+    @Test(arguments: [0, 3, 8]) func aTrialAfterAStallWaitsForTheConnectionsInside(idleSamples: Int) {
         var chooser = Self.stalled()
         #expect(chooser.current == .servers)
         for _ in 0..<idleSamples { chooser.observe(Self.sample(mbit: 0, milliseconds: 80)) }
@@ -134,10 +134,11 @@ private struct Model {
         #expect(chooser.chosen == .servers)
     }
 
-    @Test func aTrialThatGetsNoTrafficEnds() {
+    @Test func aStalledPathLosesEvenIfTheTrialGetsNoTraffic() {
         var chooser = Self.stalled()
         for _ in 0..<28 { chooser.observe(Self.sample(mbit: 0, milliseconds: 30)) }
         #expect(!chooser.isInTrial)
+        #expect(chooser.chosen == .servers)
     }
 
     @Test func aLinkThatTimesOutDuringATrialDoesNotReturnAsANewOne() {
@@ -145,6 +146,19 @@ private struct Model {
         chooser.setLinks([])
         chooser.setLinks([Model.pair(1)])
         chooser.observe(roundTrip: .milliseconds(1), of: Model.first)
+        #expect(chooser.current == .servers)
+    }
+
+    @Test func afterAStallTheNextPathIsTriedAtOnceAndTheFastestBeforeTheNearest() {
+        var chooser = Model([.servers: Self.relay, Model.first: Self.lan, Model.second: Self.lan]).chooser
+        chooser.observe(roundTrip: .milliseconds(30), of: .servers)
+        for _ in 0..<3 { chooser.observe(Self.sample(mbit: 50, milliseconds: 90)) }
+        #expect(chooser.current == Model.second)
+        for _ in 0..<2 { chooser.observe(Self.sample(mbit: 2, milliseconds: 200)) }
+        #expect(chooser.current == .servers)
+        for _ in 0..<4 { chooser.observe(Self.sample(mbit: 40, milliseconds: 60)) }
+        #expect(chooser.current == Model.first)
+        for _ in 0..<3 { chooser.observe(Self.sample(mbit: 0.1, milliseconds: 3_000)) }
         #expect(chooser.current == .servers)
     }
 

@@ -67,6 +67,8 @@ def test_the_faster_network_wins_and_then_the_servers(world):
         throttle("w1", "storage", W2_SECOND)
         wait_for("the servers have won", lambda: "slower" in world.paths("w1")["w2"].get("reason", ""))
         wait_for("the metric says so", lambda: world["w1"].admin.counter('gotunnel_paths{state="slower"}') == 1)
+    # What the flood has left in the queues would block the links for as long as they are throttled.
+    run("w1", "tc qdisc del dev eth0 root", "tc qdisc del dev storage root")
     world.children.kill("c1")
     world.wait_until_connected("w1", "w2")
 

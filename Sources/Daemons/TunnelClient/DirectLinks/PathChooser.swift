@@ -60,14 +60,16 @@ struct PathChooser {
 
     private static let firstWait: Duration = .seconds(60)
     private static let longestWait: Duration = .seconds(1_800)
-    /// Between trials that a sudden loss of speed has brought forward.
+    /// Between trials that a sudden loss of speed has brought forward, unless the path has all but stopped.
     private static let shortestWait: Duration = .seconds(10)
     private static let longestSample: Duration = .seconds(5)
     private static let baselineSamples: Int = 3
     /// The first two give the connections inside time to speed up.
     private static let trialSamples: Int = 4
     /// A trial waits this many samples for the connections inside, whose retransmission timers have backed off on a stalled path.
-    private static let idleSampleLimit: Int = 24
+    private static let idleSampleLimit: Int = 8
+    /// A path whose round trip is this long has stalled.
+    private static let stall: Duration = .milliseconds(1_500)
     /// What a trial has to deliver, as a multiple of the baseline.
     private static let gain: (favoured: Double, link: Double, servers: Double) = (0.9, 1.3, 1.5)
     private static let recordLimit: Int = 32
@@ -124,19 +126,17 @@ struct PathChooser {
         guard self.trial == nil else { return self.continueTrial(with: sample) }
         // Samples from before a stall would flatter the path.
         self.recent = self.recent.suffix(Self.baselineSamples - 1).filter { !$0.isFarQuicker(than: sample.roundTrip) } + [sample]
-        guard self.recent.count == Self.baselineSamples else { return }
-        let baseline: Double = Self.rate(of: self.recent)
-        guard let path = self.best(of: self.options.filter { $0 != self.chosen && self.isWorthTrying($0, against: baseline) })
-        else { return }
-        let isFavoured: Bool = self.favours(path, over: self.chosen)
-        self.trial = Trial(path: path, baseline: baseline, roundTrip: sample.roundTrip, isFavoured: isFavoured)
+        self.beginTrialIfDue()
     }
 
     /// The path of a trial has not answered in time.
     mutating func failTrial() {
         guard let trial else { return }
         self.setAside(trial.path, rate: trial.samples.last?.rate ?? 0)
-        self.endTrial()
+        // The next path gets the same baseline, because a stalled path takes many seconds to give a new one.
+        (self.trial, self.lastTrial) = (nil, self.clock)
+        self.beginTrialIfDue()
+        if self.trial == nil { self.recent = [] }
     }
 
     // MARK: Round trips
@@ -172,10 +172,23 @@ struct PathChooser {
         return sample.isBacklogged || !sample.isMostlyReceiving && sample.roundTrip > empty * 1.5 + .milliseconds(2)
     }
 
+    private mutating func beginTrialIfDue() {
+        guard self.recent.count == Self.baselineSamples, let roundTrip = self.recent.last?.roundTrip else { return }
+        let baseline: Double = Self.rate(of: self.recent)
+        let candidates: [Path] = self.options.filter { $0 != self.chosen && self.isWorthTrying($0, against: baseline) }
+        // A short round trip does not put a path that was slow ahead of one that was fast, or is untried.
+        func promise(_ path: Path) -> Double { self.records[path]?.rate ?? .infinity }
+        let most: Double = candidates.map(promise).max() ?? 0
+        guard let path = self.best(of: candidates.filter { promise($0) * 2 >= most }) else { return }
+        self.trial = Trial(
+            path: path, baseline: baseline, roundTrip: roundTrip, isFavoured: self.favours(path, over: self.chosen))
+    }
+
     private func isWorthTrying(_ path: Path, against baseline: Double) -> Bool {
         guard let record = self.records[path], let score = self.score(path) else { return false }
         let isHeldBack: Bool = self.recent.allSatisfy { self.holdsBack($0, on: self.chosen) }
-        if isHeldBack, record.rate ?? 0 > 2 * baseline, self.clock >= self.lastTrial + Self.shortestWait { return true }
+        let hasWaited: Bool = self.clock >= self.lastTrial + Self.shortestWait
+        if isHeldBack, record.rate ?? 0 > (hasWaited ? 2 : 10) * baseline { return true }
         guard self.clock >= record.due else { return false }
         if self.favours(path, over: self.chosen) { return true }
         // A fast link is full too. Unless packets wait longer than the other path takes, there is no hurry.
@@ -188,9 +201,11 @@ struct PathChooser {
     }
 
     private mutating func continueTrial(with sample: Sample) {
-        if let trial, trial.idleSamples < Self.idleSampleLimit, Self.isIdle(sample, in: trial) {
+        if let trial, Self.isIdle(sample, in: trial) {
             self.trial?.idleSamples += 1
-            return
+            if trial.idleSamples < Self.idleSampleLimit { return }
+            // The connections inside may wait for much longer, and would only stall again on the chosen path.
+            if trial.roundTrip >= Self.stall { return self.win(trial, .faster(0, than: trial.baseline)) }
         }
         self.trial?.samples.append(sample)
         guard let trial else { return }
@@ -201,11 +216,16 @@ struct PathChooser {
         guard trial.samples.count == Self.trialSamples else { return }
         let isFaster: Bool = rate >= trial.baseline * (trial.path == .servers ? Self.gain.servers : Self.gain.link)
         let wins: Bool = isFaster || trial.isFavoured && (!isHeldBack || rate >= trial.baseline * Self.gain.favoured)
+        if wins { return self.win(trial, isFaster ? .faster(rate, than: trial.baseline) : .shorterRoundTrip) }
         self.endTrial()
-        guard wins else { return self.setAside(trial.path, rate: rate) }
+        self.setAside(trial.path, rate: rate)
+    }
+
+    private mutating func win(_ trial: Trial, _ reason: Reason) {
+        self.endTrial()
         self.records[trial.path]?.rate = nil
         self.setAside(self.chosen, rate: trial.baseline)
-        self.choose(trial.path, isFaster ? .faster(rate, than: trial.baseline) : .shorterRoundTrip)
+        self.choose(trial.path, reason)
     }
 
     private mutating func endTrial() {
