@@ -66,8 +66,8 @@ def test_the_faster_network_wins_and_then_the_servers(world):
         assert f"(at {W2_SECOND}: " in world.type("w1", "ping", "w2").stdout
         throttle("w1", "storage", W2_SECOND)
         # Each of the two links may time out, return and be tried again before the servers are.
-        wait_for("the servers have won", lambda: "slower" in world.paths("w1")["w2"].get("reason", ""), timeout=3 * TIMEOUT)
-        wait_for("the metric says so", lambda: world["w1"].admin.counter('gotunnel_paths{state="slower"}') == 1)
+        wait_for("the servers have won", lambda: "slower" in world.paths("w1")["w2"].get("reason", "")
+                 and world["w1"].admin.counter('gotunnel_paths{state="slower"}') == 1, timeout=3 * TIMEOUT)
     # What the flood has left in the queues would block the links for as long as they are throttled.
     run("w1", "tc qdisc del dev eth0 root", "tc qdisc del dev storage root")
     world.children.kill("c1")
