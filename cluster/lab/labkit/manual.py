@@ -21,9 +21,9 @@ def code_block(page: str, marker: str) -> str:
     return "".join(blocks)
 
 
-def quick_start(host: str, start: str, marker: str = "quick start") -> str:
+def quick_start(host: str, start: str) -> str:
     """The command that the README gives after the prompt `HOST#` and that begins with `start`."""
-    commands: list[str] = re.findall(rf"(?m)^{host}# ({start}.*?)(?: +# .*)?$", code_block("README.md", marker))
+    commands: list[str] = re.findall(rf"(?m)^{host}# ({start}.*?)(?: +# .*)?$", code_block("README.md", "quick start"))
     expect(len(commands) == 1, f"the README's quick start has {len(commands)} commands '{start}' on {host}")
     return commands[0]
 
@@ -60,7 +60,7 @@ def _install_packages(lab: Lab) -> None:
     for host in lab.nodes:
         expect(not shell(host, f"ls -A '{SOURCES}' 2> /dev/null || true"), f"{host} can see the checkout")
         prompt = "c1" if host in lab.controllers else "w1"
-        shell(host, f"cd '{directory}'; " + quick_start(prompt, "apt install", marker="quick start: tunnel"))
+        shell(host, f"cd '{directory}'; " + quick_start(prompt, "apt install"))
 
 
 def create_cluster(lab: Lab) -> None:
