@@ -213,6 +213,22 @@ private struct Model {
         #expect(model.chooser.current == .servers)
     }
 
+    /// - Parameter healthySamples: before each stall.
+    @Test(arguments: [(0, true), (5, false)]) func aLinkThatTimesOutTwiceIsSetAsideUnlessItHasWorkedBetween(
+        healthySamples: Int, isSetAside: Bool
+    ) {
+        var chooser = PathChooser()
+        for _ in 0..<2 {
+            chooser.setLinks([Model.pair(1)])
+            #expect(chooser.chosen == Model.first)
+            for _ in 0..<healthySamples { chooser.observe(.init(duration: .seconds(1), rate: 1e6, roundTrip: .milliseconds(1))) }
+            chooser.observe(.init(duration: .seconds(2), rate: 100, roundTrip: .seconds(2), isBacklogged: true))
+            chooser.setLinks([])
+        }
+        chooser.setLinks([Model.pair(1)])
+        #expect(chooser.chosen == (isSetAside ? .servers : Model.first))
+    }
+
     @Test func aTrialOfAPathThatHasDiedEndsWithinTwoSeconds() {
         var model = Model([.servers: Self.relay, Model.first: .init(mbit: 1, milliseconds: 1)])
         model.run(seconds: 1)

@@ -46,6 +46,8 @@ struct PathChooser {
         var rate: Double?
         var due: Duration = .zero
         var wait: Duration = PathChooser.firstWait
+        /// It was stalled when it last ended.
+        var hasEndedStalled: Bool = false
     }
 
     private struct Trial {
@@ -101,7 +103,7 @@ struct PathChooser {
         if !self.options.contains(self.current) { self.endTrial() }
         if !self.options.contains(self.chosen) {
             // A link can be so slow that it times out before its trial has ended. It must not come back as a new one.
-            if let trial { self.setAside(self.chosen, rate: trial.baseline) }
+            if let trial { self.setAside(self.chosen, rate: trial.baseline) } else { self.noteEndOfChosen() }
             self.endTrial()
             // Not a link that has lost against the servers.
             let usable: [Path] = self.options.filter { $0 == .servers || self.records[$0]?.due ?? .zero <= self.clock }
@@ -124,6 +126,9 @@ struct PathChooser {
         let known: Duration = self.records[self.current]?.roundTrip ?? sample.roundTrip
         self.records[self.current, default: Record()].roundTrip = min(known, sample.roundTrip)
         guard self.trial == nil else { return self.continueTrial(with: sample) }
+        if self.recent.count == Self.baselineSamples, (self.recent + [sample]).allSatisfy({ $0.roundTrip < Self.stall }) {
+            self.records[self.current]?.hasEndedStalled = false
+        }
         // Samples from before a stall would flatter the path.
         self.recent = self.recent.suffix(Self.baselineSamples - 1).filter { !$0.isFarQuicker(than: sample.roundTrip) } + [sample]
         self.beginTrialIfDue()
@@ -137,6 +142,14 @@ struct PathChooser {
         (self.trial, self.lastTrial) = (nil, self.clock)
         self.beginTrialIfDue()
         if self.trial == nil { self.recent = [] }
+    }
+
+    /// A cut stalls a link once. One that has stalled again by its next end may never last until a trial begins.
+    private mutating func noteEndOfChosen() {
+        guard let last = self.recent.last else { return }
+        let isStalled: Bool = last.roundTrip >= Self.stall
+        let wasStalled: Bool = exchange(&self.records[self.chosen, default: Record()].hasEndedStalled, with: isStalled)
+        if isStalled, wasStalled { self.setAside(self.chosen, rate: last.rate) }
     }
 
     // MARK: Round trips
