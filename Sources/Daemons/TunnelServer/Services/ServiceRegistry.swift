@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import NIOCore
 import Observability
@@ -45,6 +46,7 @@ final class ServiceRegistry: Sendable {
             for (name, old) in services where table[name]?.settings == old.settings { table[name] = old }
             services = table
         }
+        self.findMissingSockets()
         self.notify()
     }
 
@@ -61,6 +63,7 @@ final class ServiceRegistry: Sendable {
         let probe = HealthProbe(group: group)
         await withDiscardingTaskGroup { tasks in
             while !Task.isCancelled {
+                self.findMissingSockets()
                 let services = self.snapshot.filter { !$0.targetsToCheck.isEmpty }
                 let (due, next) = self.times.withLock { $0.look(at: services.map(\.settings), now: .now) }
                 for service in services where due.contains(service.settings.name) {
@@ -74,6 +77,15 @@ final class ServiceRegistry: Sendable {
                     }
                 }
                 try? await Task.sleep(until: next, clock: .continuous)
+            }
+        }
+    }
+
+    /// It makes no connection, which a passive check promises.
+    private func findMissingSockets() {
+        for service in self.snapshot {
+            for path in service.uncheckedSockets where access(path, F_OK) != 0 && [ENOENT, ENOTDIR].contains(errno) {
+                self.record(.missing, of: .unix(path), service: service.settings.name)
             }
         }
     }

@@ -54,12 +54,20 @@ struct ServiceState: Sendable {
         }
     }
 
+    /// The Unix sockets that count as healthy only because no stream has tried them.
+    var uncheckedSockets: [String] {
+        guard self.settings.health.kind == .passive else { return [] }
+        return self.targets.compactMap { if case .unix(let path) = $0.address, !$0.hasFailed { path } else { nil } }
+    }
+
     enum Observation {
         /// A check has ended; `failure` is nil for a success.
         case check(failure: String?, wasSlow: Bool)
         /// A check is still waiting after `slowAfter`.
         case checkIsSlow
         case dial(failure: String?)
+        /// Its Unix socket does not exist, which needs no second look.
+        case missing
     }
 
     /// Returns the target if it has become healthy or unhealthy.
@@ -74,6 +82,7 @@ struct ServiceState: Sendable {
         case .dial(let failure) where self.settings.health.kind == .passive:
             _ = self.targets[index].tracker.record(failure: failure)
         case .dial: break
+        case .missing: self.targets[index].tracker.fail("the socket does not exist")
         }
         return self.targets[index].isHealthy == wasHealthy ? nil : self.targets[index]
     }

@@ -9,6 +9,11 @@ package struct HealthTracker: Sendable, Equatable {
 
     package init(unhealthyAfter: Int) { self.unhealthyAfter = max(1, unhealthyAfter) }
 
+    /// For a failure that leaves no doubt.
+    package mutating func fail(_ reason: String) {
+        (self.failures, self.isHealthy, self.reason) = (self.unhealthyAfter, false, reason)
+    }
+
     /// Records a check, with nil for success. Returns whether `isHealthy` changed.
     package mutating func record(failure reason: String?) -> Bool {
         let before = self.isHealthy
