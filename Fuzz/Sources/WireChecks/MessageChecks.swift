@@ -14,7 +14,7 @@ package enum MessageChecks {
 
     /// The body of the fuzz target for all the other messages.
     package static func control(_ input: [UInt8]) -> String? {
-        switch Self.choose(input, of: 27) {
+        switch Self.choose(input, of: 29) {
         case 0: Self.roundTrip(Register.self, input, names: { $0.exposures.map(\.name) }) ?? Self.controlMessage(.register, input)
         case 1:
             Self.roundTrip(
@@ -49,6 +49,11 @@ package enum MessageChecks {
         case 26:
             Self.roundTrip(Introductions.self, input, names: { $0.workers.compactMap(\.name) })
                 ?? Self.controlMessage(.introductions, input)
+        case 27: Self.roundTrip(LinkUsage.self, input) ?? Self.controlMessage(.usage, input)
+        case 28:
+            Self.roundTrip(
+                WorkerReport.self, input, texts: { $0.report.findings.flatMap { [$0.subject, $0.message] } },
+                names: { $0.report.paths.map(\.destination) }) ?? Self.controlMessage(.report, input)
         case 17: Self.connectRequest(input)
         default: Self.fragments(input)
         }

@@ -8,7 +8,8 @@ package enum Tables {
         let columns: [Table.Column] = [.init("PEER"), .init("ADDR"), .init("STATE"), .init("RTT", .right), .init("VERSION")]
         var table = Table(columns + (hasReasons ? [.init("REASON")] : []))
         for row in rows {
-            let cells = [row.name, row.addr, row.state.rawValue, HumanText.roundTrip(row.rttSeconds), row.version ?? ""]
+            let version: String = Version.exact(row.version ?? "", build: row.build)
+            let cells = [row.name, row.addr, row.state.rawValue, HumanText.roundTrip(row.rttSeconds), version]
             table.add(cells + (hasReasons ? [row.reason ?? ""] : []))
         }
         return table
@@ -51,7 +52,7 @@ package enum Tables {
             let seen = row.lastSeen.map { "\(HumanText.duration(now.seconds(since: $0))) ago" } ?? ""
             let cells: [String] = [
                 row.name, row.state.rawValue, row.state == .online ? "now" : seen,
-                String((row.version ?? "").trimmingPrefix("gotunnel/")), HumanText.bytes(row.bytesIn),
+                Version.exact(row.version ?? "", build: row.build), HumanText.bytes(row.bytesIn),
                 HumanText.bytes(row.bytesOut), row.links.filter(\.linked).map(\.server).joined(separator: ","),
             ]
             table.add(cells + (hasAddresses ? [row.nodeAddress ?? ""] : []))
@@ -94,6 +95,23 @@ package enum Tables {
     package static func routes(_ rows: [RouteRow]) -> Table {
         var table = Table([.init("DESTINATION"), .init("KIND"), .init("VIA"), .init("STATE"), .init("REASON")])
         for row in rows { table.add([row.destination, row.kind.rawValue, row.via ?? "", row.state.rawValue, row.note ?? ""]) }
+        return table
+    }
+
+    /// - Parameter now: for the age of measurements.
+    package static func paths(_ rows: [PathRow], now: Timestamp) -> Table {
+        var table = Table([
+            .init("PATH"), .init("RTT", .right), .init("LOSS", .right), .init("TRAFFIC", .right), .init("MEASURED"),
+            .init("LIMITED BY"),
+        ])
+        for row in rows {
+            let age: Double = now.seconds(since: row.measuredAt)
+            table.add([
+                "\(row.from) > \(row.to)", HumanText.roundTrip(row.rttSeconds), HumanText.percentage(row.lossRatio),
+                HumanText.bitRate(bytesPerSecond: row.bytesPerSecond), age < 5 ? "now" : "\(HumanText.duration(age)) ago",
+                row.reason ?? "nothing",
+            ])
+        }
         return table
     }
 

@@ -28,7 +28,7 @@ package struct AdminCaller: Sendable {
 
 /// Body of `POST /v1/ping`.
 package struct PingRequest: Codable, Sendable {
-    /// Nil on a client means its servers.
+    /// The name or address of any Node. Nil on a client means its servers.
     package var worker: String?
 
     package init(worker: String? = nil) { self.worker = worker }
@@ -36,6 +36,9 @@ package struct PingRequest: Codable, Sendable {
 
 /// One probe on one path; `POST /v1/ping` returns a list of them.
 package struct PingProbe: Codable, Sendable, Equatable {
+    /// Stands in a path for a server that passes the link on.
+    package static let forwarded: String = "(forwarded)"
+
     /// The machines that it passes, beginning with the one that was asked.
     package var path: [String]
     /// Left out if there was no answer.
@@ -49,9 +52,13 @@ package struct PingProbe: Codable, Sendable, Equatable {
     package var choice: String?
     /// `IPv6` for an echo of that family; left out otherwise.
     package var family: String?
+    /// The address of a Node that this machine reaches without the tunnel, so that the daemon has sent nothing.
+    package var untunnelledAddress: String?
+    /// What has been measured on its links. `gotunnelctl ping` adds them from `/v1/paths`.
+    package var hops: [PathRow]?
 
     private enum CodingKeys: String, CodingKey {
-        case path, rttSeconds, reason, relayReason, address, choice, family
+        case path, rttSeconds, reason, relayReason, address, choice, family, untunnelledAddress, hops
     }
 
     package init(path: [String], rttSeconds: Double?, reason: String?) {

@@ -12,6 +12,7 @@ package protocol AdminSource: Sendable {
     func exposures() async throws -> [ExposureRow]
     func streams() async throws -> [StreamRow]
     func routes() async throws -> [RouteRow]
+    func paths() async throws -> [PathRow]
 
     /// Opens a connection to `host:port` as the egress listener would, and says where it went. Throws 502 with the reason if not.
     func openTest(target: String) async throws -> ActionResult
@@ -20,7 +21,7 @@ package protocol AdminSource: Sendable {
     func connect(_ request: ConnectionRequest, for caller: AdminCaller) async throws -> CInt
     /// A connection that a server has made to this client, for the caller to use and close. Throws 502 if none comes.
     func takeDialledConnection(_ request: DialledConnectionRequest) async throws -> CInt
-    /// Sends one probe on each path: to this worker, or from a client, with nil, to its servers.
+    /// Sends one probe on each path: to the Node with this name or address, or from a client, with nil, to its servers.
     func ping(worker: String?) async throws -> [PingProbe]
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
     /// has timed out.
@@ -58,6 +59,8 @@ extension AdminSource {
     package func peers() async throws -> [PeerStatus] { [] }
 
     package func routes() async throws -> [RouteRow] { [] }
+
+    package func paths() async throws -> [PathRow] { [] }
 
     package func workers(_ query: ListQuery) async throws -> Page<WorkerRow> {
         throw AdminError.notSupported("only servers know the workers; run this on a controller")

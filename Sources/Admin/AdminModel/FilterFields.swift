@@ -1,7 +1,7 @@
 // What `filter` searches in each list. A server filters its clients before it builds their rows; see `ClientListing`.
 
 extension PeerStatus: Filterable {
-    package var filterFields: [String?] { [name, addr, state.rawValue, version, reason] }
+    package var filterFields: [String?] { [name, addr, state.rawValue, version, build, reason] }
 }
 
 extension ExposureRow: Filterable {
@@ -32,7 +32,14 @@ extension EventRow: Filterable {
 }
 
 extension WorkerRow: Filterable {
-    package var filterFields: [String?] { [name, state.rawValue, version, addr] + links.map(\.server) }
+    package var filterFields: [String?] { [name, state.rawValue, version, build, addr] + links.map(\.server) }
 
-    package func filterValue(for key: String) -> String? { key == "client" ? name : key == "state" ? state.rawValue : nil }
+    package func filterValue(for key: String) -> String? {
+        switch key {
+        case "client": name
+        case "state": state.rawValue
+        case "findings": "\(findings != nil)"
+        default: nil
+        }
+    }
 }

@@ -34,6 +34,20 @@ package enum HumanText {
         return fixed(milliseconds, milliseconds < 1 ? 2 : 1) + " ms"
     }
 
+    /// `64 kbit/s`, `9.4 Mbit/s`, `940 Mbit/s`, `2.5 Gbit/s`.
+    package static func bitRate(bytesPerSecond: Int) -> String {
+        let kbit: Double = Double(max(0, bytesPerSecond)) / 125
+        let (value, unit): (Double, String) =
+            kbit < 1e3 ? (kbit, "kbit") : kbit < 1e6 ? (kbit / 1e3, "Mbit") : (kbit / 1e6, "Gbit")
+        return "\(value < 100 && unit != "kbit" ? fixed(value, 1) : "\(Int(value))") \(unit)/s"
+    }
+
+    /// `0.0 %`, `2.1 %`; `-` when unknown.
+    package static func percentage(_ ratio: Double?) -> String {
+        guard let ratio, (0...1).contains(ratio) else { return "-" }
+        return fixed(ratio * 100, ratio > 0 && ratio < 0.001 ? 2 : 1) + " %"
+    }
+
     /// `value` with `digits` decimals.
     private static func fixed(_ value: Double, _ digits: Int) -> String {
         let scale: Int64 = digits == 1 ? 10 : 100

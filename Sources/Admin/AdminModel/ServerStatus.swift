@@ -62,11 +62,16 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var lostVotes: [String]?
     /// The era, term and sequence number of the latest change that this server knows to be committed; nil before version 0.5.0.
     package var committed: [UInt64]?
+    /// The elections that this process has seen in the last 30 minutes; absent if there were none.
+    package var recentElections: Int?
+    /// What is wrong on this machine and has no key of its own; absent if there is nothing.
+    package var findings: [ReportedFinding]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
         case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes, committed
+        case recentElections, findings
     }
 
     package init(
@@ -103,6 +108,13 @@ package struct ServerStatus: Codable, Sendable, Equatable {
 }
 
 extension ServerStatus {
+    /// Nil for a number that maintenance explains: a rolling restart of five servers causes up to five.
+    package static func warning(aboutElections count: Int) -> String? {
+        guard count >= 10 else { return nil }
+        return "\(count) elections in the last 30 minutes; look for loss or delay between the controllers, a slow disk, "
+            + "or a lack of CPU, and raise server.cluster.election_timeout if the cause stays"
+    }
+
     /// The voters, or with etcd the servers that the cluster lists.
     package var members: [String] { servers ?? voters }
 
@@ -134,9 +146,13 @@ package struct PeerStatus: Codable, Sendable, Equatable {
     @OrNull package var version: String?
     /// Why it is not linked yet; `null` otherwise.
     @OrNull package var reason: String?
+    /// The version of its package; left out if that says no more than `version`.
+    package var build: String?
+    /// What it reports of itself while it answers; left out if there is nothing.
+    package var findings: [ReportedFinding]?
 
     private enum CodingKeys: String, CodingKey {
-        case name, addr, state, rttSeconds, version, reason
+        case name, addr, state, rttSeconds, version, reason, build, findings
     }
 
     package init(
@@ -213,10 +229,12 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var offload: String?
     /// Nil from a daemon of version 0.1.0.
     package var tls: TLSStatus?
+    /// The version of the package from which it was started; left out if it is not installed.
+    package var build: String?
 
     private enum CodingKeys: String, CodingKey {
         case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl,
-            limitingSysctls, offload, tls
+            limitingSysctls, offload, tls, build
     }
 
     package init(

@@ -42,9 +42,13 @@ package struct WorkerRow: Codable, Sendable, Equatable {
     package var node: ClientRow.Node?
     /// Its address in the node network; left out if it has none.
     package var nodeAddress: String?
+    /// The version of its package; left out if that says no more than `version`.
+    package var build: String?
+    /// What it reports of itself while it is online; left out if there is nothing.
+    package var findings: [ReportedFinding]?
 
     private enum CodingKeys: String, CodingKey {
-        case name, state, enrolled, lastSeen, version, addr, bytesIn, bytesOut, links, node, nodeAddress
+        case name, state, enrolled, lastSeen, version, addr, bytesIn, bytesOut, links, node, nodeAddress, build, findings
     }
 
     package init(
@@ -61,6 +65,16 @@ package struct WorkerRow: Codable, Sendable, Equatable {
 
 /// The counts of `/v1/workers`.
 package struct WorkerTotals: Codable, Sendable, Equatable {
+    /// How many of the online workers run one build.
+    package struct VersionCount: Codable, Sendable, Equatable {
+        package var version: String
+        package var count: Int
+
+        private enum CodingKeys: String, CodingKey { case version, count }
+
+        package init(version: String, count: Int) { (self.version, self.count) = (version, count) }
+    }
+
     package static let nameLimit = 10
 
     package var online: Int
@@ -70,9 +84,11 @@ package struct WorkerTotals: Codable, Sendable, Equatable {
     /// The ephemeral workers among the offline ones that may be cut off rather than gone; left out if there are none.
     package var kept: Int?
     package var keptNames: [String]?
+    /// The ``nameLimit`` most frequent; nil from a daemon before version 0.5.0.
+    package var versions: [VersionCount]?
 
     private enum CodingKeys: String, CodingKey {
-        case online, offline, offlineNames, kept, keptNames
+        case online, offline, offlineNames, kept, keptNames, versions
     }
 
     package init(online: Int, offline: Int, offlineNames: [String]) {

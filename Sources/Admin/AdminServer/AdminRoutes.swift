@@ -50,6 +50,7 @@ struct AdminRoutes {
         list("/v1/workers", router) { try await source.workers($0) }
         list("/v1/exposures", router) { $0.page(of: try await source.exposures()) }
         list("/v1/routes", router) { $0.page(of: try await source.routes()) }
+        list("/v1/paths", router) { $0.page(of: try await source.paths()) }
         list("/v1/streams", router, limiter: ResponseLimiter()) { $0.page(of: try await source.streams()) }
         list("/v1/events", router) { [events] in $0.page(of: events.rows) }
     }
@@ -122,7 +123,7 @@ struct AdminRoutes {
         }
         post("/v1/ping", router) { request, _ in
             let worker = try await body(PingRequest.self, of: request)?.worker
-            return try await source.ping(worker: try worker.map { try Self.name($0, of: "worker") })
+            return try await source.ping(worker: try worker.map(Self.nameOrAddress))
         }
     }
 
@@ -279,6 +280,12 @@ struct AdminRoutes {
     /// The client's name in the path: RFC 1123, lower-cased.
     private func clientName(_ context: Context) throws -> String {
         try Self.name(context.parameters.get("name")?.removingPercentEncoding ?? "", of: "client")
+    }
+
+    private static func nameOrAddress(_ text: String) throws -> String {
+        let bare: String = text.lowercased().filter { $0 != "[" && $0 != "]" }
+        let isIPv6: Bool = bare.contains(":") && bare.count <= 45 && bare.allSatisfy { "0123456789abcdef:.".contains($0) }
+        return isIPv6 ? bare : try Self.name(text, of: "Node")
     }
 
     private static func name(_ text: String, of what: String) throws -> String {

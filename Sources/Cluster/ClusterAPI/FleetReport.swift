@@ -3,12 +3,39 @@ import TunnelWire
 
 /// A worker's session on one server.
 package struct WorkerLink: Equatable, Sendable {
+    /// New in version 0.5.0.
+    package struct Details: Equatable, Sendable {
+        package var toWorker: PathMeasurement?
+        package var fromWorker: PathMeasurement?
+        /// The worker's own.
+        package var report = DaemonReport()
+
+        package init() {}
+
+        package var isEmpty: Bool { self.toWorker == nil && self.fromWorker == nil && self.report.isEmpty }
+
+        fileprivate func write(into buffer: inout ByteBuffer) {
+            buffer.writeInteger(UInt8(flags: self.toWorker != nil, self.fromWorker != nil))
+            self.toWorker?.write(into: &buffer)
+            self.fromWorker?.write(into: &buffer)
+            self.report.write(into: &buffer)
+        }
+
+        fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
+            let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
+            self.toWorker = flags & 1 == 0 ? nil : try PathMeasurement(reading: &buffer)
+            self.fromWorker = flags & 2 == 0 ? nil : try PathMeasurement(reading: &buffer)
+            self.report = try DaemonReport(reading: &buffer)
+        }
+    }
+
     package var isAttached: Bool
     package var streams: UInt32
     /// In microseconds; 0 until it is measured.
     package var roundTrip: UInt32
     /// Its link has timed out, as opposed to being closed or reset.
     package var hasTimedOut: Bool = false
+    package var details = Details()
 
     package init(isAttached: Bool, streams: UInt32 = 0, roundTrip: UInt32 = 0) {
         (self.isAttached, self.streams, self.roundTrip) = (isAttached, streams, roundTrip)
@@ -18,7 +45,7 @@ package struct WorkerLink: Equatable, Sendable {
     package func resembles(_ other: WorkerLink) -> Bool {
         let (low, high) = (Int(min(self.roundTrip, other.roundTrip)), Int(max(self.roundTrip, other.roundTrip)))
         return self.isAttached == other.isAttached && self.streams == other.streams && (low == 0) == (high == 0)
-            && self.hasTimedOut == other.hasTimedOut && high - low <= max(1_000, low / 4)
+            && self.hasTimedOut == other.hasTimedOut && high - low <= max(1_000, low / 4) && self.details == other.details
     }
 }
 
@@ -34,11 +61,13 @@ package struct FleetReport: Equatable, Sendable {
             (self.name, self.history, self.link) = (name, history, link)
         }
 
+        fileprivate var details: WorkerLink.Details? { self.link.flatMap { $0.details.isEmpty ? nil : $0.details } }
+
         /// An upper bound of its encoded size.
         package var size: Int {
             self.history.traffic.keys.reduce(32 + self.name.utf8.count + self.history.version.utf8.count) {
                 $0 + $1.utf8.count + 17
-            } + self.history.address.utf8.count
+            } + self.history.address.utf8.count + (self.details.map { 64 + $0.report.size } ?? 0)
         }
     }
 
@@ -49,6 +78,8 @@ package struct FleetReport: Equatable, Sendable {
     /// The sender has missed a report, and asks the receiver to begin again.
     package var wantsAll = false
     package var items: [Item] = []
+    /// The sender's own. New in version 0.5.0.
+    package var own = DaemonReport()
 
     package init(sequence: UInt64, wantsAll: Bool = false, items: [Item] = []) {
         (self.sequence, self.wantsAll, self.items) = (sequence, wantsAll, items)
@@ -62,6 +93,17 @@ package struct FleetReport: Equatable, Sendable {
             item.history.write(into: &buffer)
             buffer.writeInteger(UInt8(item.link.map { $0.isAttached ? 2 : $0.hasTimedOut ? 3 : 1 } ?? 0))
             if let link = item.link { buffer.writeMultipleIntegers(link.streams, link.roundTrip) }
+        }
+        // What is new follows all that older versions read, and is absent from `workers.history`.
+        let details: [(Int, WorkerLink.Details)] = self.items.enumerated().compactMap { index, item in
+            item.details.map { (index, $0) }
+        }
+        guard !self.own.isEmpty || !details.isEmpty else { return buffer }
+        self.own.write(into: &buffer)
+        buffer.writeInteger(UInt32(details.count))
+        for (index, entry) in details {
+            buffer.writeInteger(UInt32(index))
+            entry.write(into: &buffer)
         }
         return buffer
     }
@@ -85,6 +127,14 @@ extension FleetReport {
                 item.link?.hasTimedOut = state == 3
             }
             self.items.append(item)
+        }
+        guard buffer.readableBytes > 0 else { return }
+        self.own = try DaemonReport(reading: &buffer)
+        for _ in 0..<(try buffer.readWire(UInt32.self, "count of details")) {
+            let index = Int(try buffer.readWire(UInt32.self, "index"))
+            guard index < self.items.count else { throw WireError(.malformed, "details of a worker that is not listed") }
+            let details = try WorkerLink.Details(reading: &buffer)
+            self.items[index].link?.details = details
         }
     }
 }

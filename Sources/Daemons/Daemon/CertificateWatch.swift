@@ -4,6 +4,7 @@ import Logging
 import Observability
 import ServiceLifecycle
 import Synchronization
+import TunnelWire
 
 /// Warns about expiring certificates while there is time to replace them: at startup, on each reload and once a day.
 package final class CertificateWatch: Service {
@@ -41,6 +42,15 @@ package final class CertificateWatch: Service {
             case .near: self.logger.warning("certificate expires soon", metadata: details)
             case .past: self.logger.error("certificate has expired", metadata: details)
             }
+        }
+    }
+
+    var findings: [DaemonReport.Finding] {
+        self.expiries.withLock { $0 }.compactMap { expiry in
+            let stage: CertificateExpiry.Stage = expiry.stage(at: Date())
+            guard stage != .distant else { return nil }
+            let verb: String = stage == .past ? "expired" : "expires"
+            return DaemonReport.Finding(expiry.file, "\(verb) at \(expiry.date.formatted(.iso8601)); \(expiry.hint)")
         }
     }
 

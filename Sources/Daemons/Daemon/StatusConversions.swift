@@ -23,6 +23,7 @@ extension ProcessStatus {
         let sysctls: [String] = SocketBuffer.limitingSysctls
         status.limitingSysctls = sysctls.isEmpty ? nil : sysctls
         status.offload = offload
+        status.build = Version.build
         return status
     }
 }

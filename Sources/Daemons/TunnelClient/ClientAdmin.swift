@@ -71,24 +71,30 @@ struct ClientAdmin: AdminSource {
         do { return try await descriptor.get() } catch { throw AdminError(502, "\(error)") }
     }
 
-    func ping(worker: String?) async throws -> [PingProbe] {
-        guard let worker else { return try await self.pingServers() }
+    func ping(worker node: String?) async throws -> [PingProbe] {
+        let ofServers: [PingProbe] = try await self.pingServers(named: node)
+        guard let node, ofServers.isEmpty else { return ofServers }
         let probes: EventLoopFuture<[PingProbe]> = try await self.client.onLoop { own in
             guard let pinger = own.pinger else {
-                throw AdminError(400, "without the node network, a worker pings only its servers: leave out the name")
+                let servers: String = own.links.linkedServers.joined(separator: ", ")
+                throw AdminError(
+                    400, "without the node network, a worker pings only its linked servers (\(servers)): leave out the name")
             }
-            return pinger.ping(worker)
+            return pinger.ping(node)
         }
         return try await probes.get()
     }
 
-    private func pingServers() async throws -> [PingProbe] {
+    /// - Parameter wanted: a server's name, or the host at which it is dialled; nil for all.
+    private func pingServers(named wanted: String?) async throws -> [PingProbe] {
         let (name, eventLoop) = (self.client.name, self.client.eventLoop)
         return try await self.client.onLoop { worker in
-            if let problem = worker.links.problem { throw AdminError(502, "no link to a server: \(problem)") }
+            if wanted == nil, let problem = worker.links.problem { throw AdminError(502, "no link to a server: \(problem)") }
             let probes = worker.links.connections.compactMap { connection -> EventLoopFuture<PingProbe>? in
                 guard let session = connection.session, let server = connection.peer?.name else { return nil }
-                let path = connection.forwarding == nil ? [name, server] : [name, "(forwarded)", server]
+                let host: String? = connection.forwarding == nil ? session.socketAddresses?.remote.ipAddress : nil
+                guard wanted == nil || connection.isUp && (wanted == server || wanted == host) else { return nil }
+                let path = connection.forwarding == nil ? [name, server] : [name, PingProbe.forwarded, server]
                 let promise = eventLoop.makePromise(of: PingProbe.self)
                 session.ping { promise.succeed(PingProbe(path: path, rttSeconds: $0.roundTrip?.inSeconds, reason: $0.reason)) }
                 return promise.futureResult
@@ -96,6 +102,8 @@ struct ClientAdmin: AdminSource {
             return EventLoopFuture.whenAllSucceed(probes, on: eventLoop)
         }.get()
     }
+
+    func paths() async throws -> [PathRow] { try await self.client.onLoop { $0.paths } }
 
     func clients(_ query: ListQuery) async throws -> Page<ClientRow> {
         throw AdminError.notSupported("this is a client: it has no clients")
@@ -177,7 +185,9 @@ extension GotunnelClient: DaemonService {
         self.pods?.observe(metrics.registry)
         self.nodeDevice?.observe(metrics.registry)
         if self.nodeDevice != nil { self.paths.observe(metrics.registry) }
-        metrics.registry.onScrape {
+        let gauges = PathGauges(in: metrics.registry)
+        metrics.registry.onScrape { [measuredPaths] in
+            gauges.set(measuredPaths.current)
             for state in LinkStatus.State.allCases { metrics.links(state).set(links[state]) }
             metrics.memory.set(budget.held)
             metrics.memoryBudget.set(budget.limit)

@@ -1,3 +1,4 @@
+import AdminModel
 import Daemon
 import Identity
 import Intercept
@@ -27,6 +28,8 @@ package final class GotunnelClient: Service {
     let nodeDevice: NodeDevice?
     let introductions: IntroductionFile
     let paths = PathMetrics()
+    /// For scrapes, which cannot wait for the event loop.
+    let measuredPaths = Live<[PathRow]>([])
     let links: LinkCounts
     let budget: MemoryBudget
     let totals: TransportTotals
@@ -61,7 +64,7 @@ package final class GotunnelClient: Service {
         let state = try ClientState(directory: settings.stateDirectory, instance: instance, logger: logger)
         let party = LocalParty(
             role: .client, name: settings.name, installation: state.installation, instance: instance,
-            software: Faults.isOn(.markupVersion) ? "<img src=x onerror=alert(1)>" : "gotunnel/\(Version.current)")
+            software: Faults.isOn(.markupVersion) ? "<img src=x onerror=alert(1)>" : Version.software)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
         let budget = MemoryBudget(limit: settings.memoryBudget)
@@ -198,6 +201,7 @@ package final class GotunnelClient: Service {
         self.inherited?.sockets.closeRest()
         let learned = self.loadLearnedServers()
         try await self.onLoop { $0.links.start(learned: learned) }
+        try await self.onLoop { WorkerReporter(client: self, worker: $0).plan() }
         let (name, servers) = self.settings.withLock { ($0.name, $0.servers.map(\.description).joined(separator: " ")) }
         self.running.store(true, ordering: .relaxed)
         self.logger.notice(

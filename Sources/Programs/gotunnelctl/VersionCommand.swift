@@ -1,7 +1,6 @@
 import AdminClient
 import AdminModel
 import ArgumentParser
-import FoundationEssentials
 import Settings
 import Support
 
@@ -13,7 +12,7 @@ struct VersionCommand: AsyncParsableCommand {
     private struct Versions: Encodable {
         let version: String = Version.current
         /// Between releases it also names the commit.
-        var package: String?
+        let package: String? = Version.build
         var server: String?
         var client: String?
     }
@@ -22,9 +21,7 @@ struct VersionCommand: AsyncParsableCommand {
     @OptionGroup var output: Output
 
     func run() async throws {
-        let prefix: URL = URL(filePath: OwnExecutable.path).deletingLastPathComponent().deletingLastPathComponent()
-        let text: String? = try? String(contentsOf: prefix.appending(path: "lib/gotunnel/version"), encoding: .utf8)
-        var versions = Versions(package: text?.filter { !$0.isWhitespace })
+        var versions = Versions()
         for socket in Set(Role.allCases.map { connection.client(preferring: $0).socket }) {
             switch try? await AdminClient(socket: socket, timeout: .seconds(3)).status() {
             case .server(let status)?: versions.server = status.version

@@ -73,7 +73,10 @@ package struct Examination: Sendable {
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         findings += DaemonDiagnosis.services(daemon, failures: await TargetProbe.failures(of: daemon, timeout: self.timeout))
         findings += FleetDiagnosis.findings(
-            daemon, unhealthy: await HostProbe.unhealthyExposures(of: daemon, timeout: self.timeout))
+            daemon, unhealthy: await HostProbe.rows(of: "exposures", matching: "healthy=false", daemon, timeout: self.timeout))
+        findings += ReportDiagnosis.workers(
+            await HostProbe.rows(of: "workers", matching: "findings=true", daemon, timeout: self.timeout))
+        findings += ReportDiagnosis.peers(daemon) + ReportDiagnosis.versions(daemon)
         findings += PathDiagnosis.findings(await self.paths(of: daemon), role: .server)
         findings += await EgressDiagnosis.findings(egress, daemon: daemon)
         findings += await self.node(daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)

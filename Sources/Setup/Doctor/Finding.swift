@@ -4,7 +4,7 @@ import Support
 package struct Finding: Sendable, Equatable, Encodable {
     package enum Check: String, Sendable, Encodable, CaseIterable {
         case configuration, daemon, dns, port, identity, clock, mtu, congestion, limits, quorum, policy, expiry, services
-        case interception, egress, kubernetes, kubelet, nodes, pods, workloads, firewall, workers, paths, offload
+        case interception, egress, kubernetes, kubelet, nodes, pods, workloads, firewall, workers, paths, offload, peers, versions
     }
 
     /// In order of severity.

@@ -6,6 +6,8 @@ struct RateLimit: Sendable {
     private let burst: Double
     private var available: Double
     private var filledAt: Instant
+    /// How often it was found closed.
+    private(set) var denials: Int = 0
 
     init(bytesPerSecond: Int, now: Instant) {
         self.bytesPerSecond = Double(max(1, bytesPerSecond))
@@ -17,6 +19,7 @@ struct RateLimit: Sendable {
     /// Whether sending is allowed. A send may overdraw the bucket; later sends wait until the debt is repaid.
     mutating func isOpen(now: Instant) -> Bool {
         self.fill(now: now)
+        if self.available <= 0 { self.denials &+= 1 }
         return self.available > 0
     }
 

@@ -31,6 +31,7 @@ extension Session {
     }
 
     mutating func noteSentUnsequenced(bytes: Int) {
+        self.unsequencedBytes.sent &+= UInt64(bytes)
         guard self.configuration.isLowLatency else { return }
         self.unsequenced.add(bytes)
         if self.unsequenced.uncovered >= self.inFlight.confirmationSpacing { self.heartbeat.probe() }

@@ -72,6 +72,8 @@ package struct Session: Sendable {
     var datagramCounts = DatagramCounts()
     var isPeerCarryingFlows = true
     var packets = PacketState()
+    /// Bytes of datagrams and packets, those on the lane included.
+    package internal(set) var unsequencedBytes: (sent: UInt64, received: UInt64) = (0, 0)
 
     /// Whether a link carries the session now.
     package internal(set) var isAttached = false

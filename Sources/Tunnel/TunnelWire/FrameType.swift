@@ -36,6 +36,8 @@ package enum FrameType: UInt8, Sendable {
     case nodeNetwork = 0xB1
     case paths = 0xB2
     case introductions = 0xB3
+    case usage = 0xB4
+    case report = 0xB5
 
     // The link (unsequenced, stream 0)
     case ack = 0x41
@@ -70,9 +72,9 @@ package enum FrameType: UInt8, Sendable {
         case .open, .accepted, .opened, .refused, .credit, .fin, .reset: (.stream, Limits.streamControl)
         case .data: (.stream, Limits.framePayload)
         case .datagram: (.stream, Limits.datagram)
-        case .goAway, .resumeWindow, .move, .backup: (.session, Limits.streamControl)
+        case .goAway, .resumeWindow, .move, .backup, .usage: (.session, Limits.streamControl)
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .podsQuery, .pods, .gossip, .cluster,
-            .request, .response, .nodeNetwork, .paths, .introductions, .packet:
+            .request, .response, .nodeNetwork, .paths, .introductions, .report, .packet:
             (.session, Limits.framePayload)
         case .ack, .ping, .pong, .quickAck, .heartbeat, .flowMove: (.session, Limits.unsequenced)
         case .close: (.handshake, Limits.unsequenced)

@@ -108,6 +108,8 @@ package enum HelloCapability {
     package static let ipv6: UInt64 = 8_192
     /// The sender keeps several direct links with one worker, and understands ``PairSignal``.
     package static let pairSignals: UInt64 = 16_384
+    /// The sender understands USAGE and REPORT.
+    package static let usage: UInt64 = 32_768
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

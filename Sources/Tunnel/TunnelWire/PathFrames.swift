@@ -19,7 +19,7 @@ package struct PathReport: WirePayload, Equatable {
     /// Nil if the client's configuration forbids direct links.
     package let locator: Locator?
     package let paths: [Path]
-    /// One more worker, whose address the client does not know.
+    /// One more worker, whose address the client does not know. Since version 0.5.0, the name or IPv4 address of any Node.
     package let lookup: String?
 
     package init(locator: Locator?, paths: [Path] = [], lookup: String? = nil) {
@@ -113,6 +113,19 @@ package struct Introduction: Sendable, Equatable {
 
 /// INTRODUCTIONS: a server's answer to PATHS, which it repeats whenever that changes. It replaces the server's earlier one.
 package struct Introductions: WirePayload, Equatable {
+    /// The Node that the lookup in PATHS means.
+    package struct Resolution: Sendable, Equatable {
+        package let lookup: String
+        package let name: String
+        package let address: NodeAddress
+        /// It has a client, and can be introduced.
+        package let isWorker: Bool
+
+        package init(lookup: String, name: String, address: NodeAddress, isWorker: Bool) {
+            (self.lookup, self.name, self.address, self.isWorker) = (lookup, name, address, isWorker)
+        }
+    }
+
     package static let frameType: FrameType = .introductions
     /// The workers of its site that a worker is introduced to without asking.
     package static let neighbourLimit: Int = 32
@@ -124,6 +137,7 @@ package struct Introductions: WirePayload, Equatable {
     package var networks = NetworkPreferences()
     /// The port from which the server sees the client's link come; 0 if it does not say.
     package var observedPort: UInt16 = 0
+    package var resolution: Resolution?
 
     package init(isEnabled: Bool, workers: [Introduction] = []) {
         self.isEnabled = isEnabled
@@ -133,13 +147,17 @@ package struct Introductions: WirePayload, Equatable {
     package func write(into buffer: inout ByteBuffer) {
         let locators: [Locator] = self.workers.compactMap(\.locator)
         let hasExtensions: Bool = locators.contains(where: \.hasExtension)
-        let hasDetails: Bool = !self.networks.isEmpty || self.observedPort != 0
-        buffer.writeMultipleIntegers(UInt8(flags: self.isEnabled, hasExtensions, hasDetails), UInt16(self.workers.count))
+        let hasDetails: Bool = !self.networks.isEmpty || self.observedPort != 0 || self.resolution != nil
+        buffer.writeInteger(UInt8(flags: self.isEnabled, hasExtensions, hasDetails, self.resolution != nil))
+        buffer.writeInteger(UInt16(self.workers.count))
         for worker in self.workers { worker.write(into: &buffer) }
         for locator in locators where hasExtensions { locator.writeExtension(into: &buffer) }
         guard hasDetails else { return }
         buffer.writeInteger(self.observedPort)
         for networks in [self.networks.preferred, self.networks.avoided] { buffer.writeWireHosts(networks.map(\.description)) }
+        guard let resolution else { return }
+        for name in [resolution.lookup, resolution.name] { buffer.writeWireName(name) }
+        buffer.writeMultipleIntegers(resolution.address.number, UInt8(flags: resolution.isWorker))
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -154,5 +172,9 @@ package struct Introductions: WirePayload, Equatable {
             try buffer.readWireHosts("networks"), try buffer.readWireHosts("networks")
         )
         self.networks = NetworkPreferences(preferred: preferred.compactMap { CIDR($0) }, avoided: avoided.compactMap { CIDR($0) })
+        guard flags & 8 != 0 else { return }
+        self.resolution = Resolution(
+            lookup: try buffer.readWireName("lookup"), name: try buffer.readWireName("Node"),
+            address: try buffer.readNodeAddress("node address"), isWorker: try buffer.readWire(UInt8.self, "flags") & 1 != 0)
     }
 }

@@ -78,6 +78,8 @@ package enum ControlMessage: Equatable, Sendable {
     case nodeNetwork(NodeNetworkInfo)
     case paths(PathReport)
     case introductions(Introductions)
+    case usage(LinkUsage)
+    case report(WorkerReport)
     /// Only between servers; from a client it is a violation.
     case gossip(Gossip)
 
@@ -102,6 +104,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .nodeNetwork: self = .nodeNetwork(try NodeNetworkInfo(reading: &payload))
         case .paths: self = .paths(try PathReport(reading: &payload))
         case .introductions: self = .introductions(try Introductions(reading: &payload))
+        case .usage: self = .usage(try LinkUsage(reading: &payload))
+        case .report: self = .report(try WorkerReport(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a control link frame inside a session")
         default: return nil
@@ -128,6 +132,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .nodeNetwork(let message): message.frame()
         case .paths(let message): message.frame()
         case .introductions(let message): message.frame()
+        case .usage(let message): message.frame()
+        case .report(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

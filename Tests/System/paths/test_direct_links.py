@@ -147,7 +147,7 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     assert f"(at {W2}: no other path has proved better)" in world.type("w1", "ping", "w2").stdout
     assert world["w2"].admin.counter('gotunnel_handshake_failures_total{reason="authentication"}') == refused
     assert "wrong or unknown token" not in world.children.log_path("w2").read_text()
-    assert "no other worker named w9" in world.type("w1", "ping", "w9").stderr
+    assert "no Node named w9" in world.type("w1", "ping", "w9").stderr
     assert world["w1"].admin.counter('gotunnel_paths{state="direct"}') == 1
     assert world["w1"].admin.counter('gotunnel_paths{state="unreachable"}') == 1
     assert [line.partition(f": {W2}")[0] for line in doctor(world["w1"], "paths")] == [

@@ -15,6 +15,10 @@ package final class GaugeFamily: Sendable {
 
     /// Replaces all series.
     package func set(_ series: [(labels: MetricsRegistry.Labels, value: Int)]) {
+        self.set(fractions: series.map { ($0, Double($1)) })
+    }
+
+    package func set(fractions series: [(labels: MetricsRegistry.Labels, value: Double)]) {
         self.shown.withLock { shown in
             let kept = Set(series.map { MetricText.labels($0.labels) })
             // The registry's overflow series.

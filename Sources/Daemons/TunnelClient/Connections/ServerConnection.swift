@@ -82,6 +82,7 @@ final class ServerConnection {
     private var plan = ResumePlan()
     private var driver: SessionDriver?
     private var ticket: ResumeTicket?
+    var sessionID: WireID? { self.ticket?.session }
     private var isDialing = false
     private var replacementPlan = LinkReplacementPlan()
     /// One socket for the process. Nil where the systemd unit forbids netlink.

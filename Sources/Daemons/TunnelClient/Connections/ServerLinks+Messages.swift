@@ -41,7 +41,7 @@ extension ServerLinks {
         case .introductions(let introductions):
             connection.introductions = introductions
             self.introductionsChanged()
-        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip: break
+        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip, .usage, .report: break
         }
     }
 

@@ -145,6 +145,7 @@ extension DirectLinks: LinkHost {
 
     func remove(_ session: DirectSession, of address: NodeAddress, reason: String, code: CloseCode = .shutdown) {
         session.close(reason, code: code)
+        session.moveBytes(to: &self.bytes)
         guard let links = self.links[address] else { return }
         links.remove(session)
         guard links.sessions.isEmpty else { return }

@@ -34,6 +34,10 @@ final class DirectLinks {
     var table = PairTable()
     /// By the other worker's address; only while there is a session.
     var links: [NodeAddress: PairLinks] = [:]
+    /// What the links have carried since `takeBytes`, as far as they have been asked.
+    var bytes: (sent: UInt64, received: UInt64) = (0, 0)
+    /// The servers' answer to `lookUp`.
+    private(set) var resolution: Introductions.Resolution?
     private(set) var scope = DialScope()
     /// The latest that the servers were sent.
     private(set) var report: PathReport?
@@ -86,13 +90,14 @@ final class DirectLinks {
         if self.servers.hasIntroducer { self.file.confirm() }
         self.table.own = self.workerSwitch.address ?? 0
         self.table.apply(answers, now: self.now)
+        self.resolution = answers.compactMap(\.resolution).first { $0.lookup == self.table.lookup }
         self.reconcile()
         self.signal.notify()
     }
 
-    /// Asks the servers for one more worker; nil ends that.
-    func lookUp(_ worker: String?) {
-        self.table.lookup = worker
+    /// Asks the servers for one more Node, by name or address; nil ends that.
+    func lookUp(_ node: String?) {
+        self.table.lookup = node
         self.reconcile()
     }
 
@@ -125,6 +130,11 @@ final class DirectLinks {
     }
 
     // MARK: Traffic
+
+    func takeBytes() -> (sent: UInt64, received: UInt64) {
+        for session in self.links.values.flatMap(\.sessions) { session.moveBytes(to: &self.bytes) }
+        return exchange(&self.bytes, with: (0, 0))
+    }
 
     private func planTick() {
         if self.timers.tick.deadline == nil { self.set(self.timers.tick, at: self.now + Self.tickInterval) { $0.tick() } }

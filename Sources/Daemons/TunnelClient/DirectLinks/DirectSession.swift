@@ -33,6 +33,7 @@ final class DirectSession: SessionDelegate {
     var onEnd: ((SessionEnd) -> Void)?
     var onRoundTrip: ((Duration) -> Void)?
     private(set) var roundTrip: Duration?
+    private var taken: (sent: UInt64, received: UInt64) = (0, 0)
 
     init(side: SessionSide, key: [UInt8], peer: Hello, configuration own: SessionConfiguration, environment: TransportEnvironment)
     {
@@ -53,6 +54,13 @@ final class DirectSession: SessionDelegate {
             self.receivedBytes += packet.payload.readableBytes
             self.hasReceived = true
         }
+    }
+
+    /// Adds the bytes since the last call.
+    func moveBytes(to total: inout (sent: UInt64, received: UInt64)) {
+        let state: SessionSnapshot = self.driver.snapshot()
+        let before: (sent: UInt64, received: UInt64) = exchange(&self.taken, with: (state.bytesSent, state.bytesReceived))
+        total = (total.sent &+ state.bytesSent &- before.sent, total.received &+ state.bytesReceived &- before.received)
     }
 
     /// Does not call `onEnd`.

@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import NIOCore
 import Support
@@ -5,8 +6,14 @@ import TunnelPackets
 import TunnelTransport
 import TunnelWire
 
-/// `gotunnelctl ping` from one worker to another. An ICMP echo takes the path of any other packet. Bound to the event loop.
+/// `gotunnelctl ping` from a worker to another Node. An ICMP echo takes the path of any other packet. Bound to the event loop.
 final class PathPinger {
+    private struct Target {
+        let name: String
+        let address: NodeAddress
+        let isWorker: Bool
+    }
+
     private static let timeout: Duration = .seconds(3)
 
     private let servers: ServerLinks
@@ -23,42 +30,72 @@ final class PathPinger {
 
     private var eventLoop: any EventLoop { self.servers.environment.eventLoop }
 
-    /// One probe for each address family that this worker has.
-    func ping(_ worker: String) -> EventLoopFuture<[PingProbe]> {
-        let promise: EventLoopPromise<NodeAddress> = self.eventLoop.makePromise()
-        self.resolve(worker, until: .now + Self.timeout, promise)
-        return promise.futureResult.assumeIsolated().flatMap { address in
+    /// One probe for each address family that both Nodes have.
+    func ping(_ node: String) -> EventLoopFuture<[PingProbe]> {
+        let address: NodeAddress? = IPAddress(node).flatMap(self.nodeAddress)
+        if node == self.servers.settings.name || address != nil && address == self.workerSwitch.address {
+            return self.eventLoop.makeSucceededFuture([PingProbe(path: [self.servers.settings.name], rttSeconds: 0, reason: nil)])
+        }
+        guard address != nil || WireName.isValid(node) && IPAddress(node) == nil else {
+            return self.eventLoop.makeFailedFuture(
+                AdminError.notFound("\(node) is not the name or InternalIP of a Node; see kubectl get nodes -o wide"))
+        }
+        let promise: EventLoopPromise<Target> = self.eventLoop.makePromise()
+        self.resolve(address?.description ?? node, address: address, until: .now + Self.timeout, promise)
+        return promise.futureResult.assumeIsolated().flatMap { target in
             var probes: [EventLoopFuture<PingProbe>] = [
-                self.send(to: worker, address, from: .ipv4(self.workerSwitch.address ?? 0), to: .ipv4(address))
+                self.send(to: target, from: .ipv4(self.workerSwitch.address ?? 0), to: .ipv4(target.address))
             ]
-            if let own = self.workerSwitch.ipv6Address {
-                let other: IPv6Address = self.workerSwitch.ipv6Hosts.first { $0.value == address }?.key ?? address.uniqueLocal
-                probes.append(self.send(to: worker, address, from: .ipv6(own), to: .ipv6(other)))
+            let other: IPv6Address? =
+                self.workerSwitch.ipv6Hosts.first { $0.value == target.address }?.key
+                ?? (target.isWorker ? target.address.uniqueLocal : nil)
+            if let own = self.workerSwitch.ipv6Address, let other {
+                probes.append(self.send(to: target, from: .ipv6(own), to: .ipv6(other)))
             }
             return EventLoopFuture.whenAllSucceed(probes, on: self.eventLoop)
         }.nonisolated()
     }
 
-    private func resolve(_ worker: String, until deadline: Instant, _ promise: EventLoopPromise<NodeAddress>) {
-        let address: NodeAddress? = self.direct.table.address(of: worker)
-        if address == nil, self.servers.hasIntroducer, .now < deadline {
-            self.direct.lookUp(worker)
-            return self.direct.signal.wait(since: self.direct.signal.version, timeout: deadline - .now, on: self.eventLoop) {
-                self.resolve(worker, until: deadline, promise)
-            }
-        }
-        if self.direct.table.lookup == worker { self.direct.lookUp(nil) }
-        if let address { return promise.succeed(address) }
-        promise.fail(
-            self.servers.hasIntroducer
-                ? AdminError.notFound(
-                    "no other worker named \(worker) has a node address; see gotunnelctl workers on a controller")
-                : AdminError(502, "\(worker) has not been introduced, and no server of version 0.4.0 or later is linked"))
+    /// Nil unless it is routed into the node network.
+    private func nodeAddress(of address: IPAddress) -> NodeAddress? {
+        if let ipv6 = IPv6Address(address) { return self.workerSwitch.ipv6Hosts[ipv6] ?? ipv6.worker }
+        guard let assignment = self.direct.packets.device.assignment,
+            assignment.hosts.contains(address) || assignment.ranges.contains(where: { $0.contains(address) })
+        else { return nil }
+        return address.node
     }
 
-    private func send(
-        to worker: String, _ address: NodeAddress, from source: PacketAddress, to destination: PacketAddress
-    ) -> EventLoopFuture<PingProbe> {
+    /// - Parameter address: if the operator has given one. It is tried even if no server can name it.
+    private func resolve(_ node: String, address: NodeAddress?, until deadline: Instant, _ promise: EventLoopPromise<Target>) {
+        let answer: Introductions.Resolution? = self.direct.resolution.flatMap { $0.lookup == node ? $0 : nil }
+        let known: String? = address.flatMap { self.direct.table.pairs[$0]?.introduction?.name }
+        // A lookup by name also introduces the worker.
+        if let name = known ?? (answer?.isWorker == true ? answer?.name : nil), name != node {
+            if self.direct.table.lookup == node { self.direct.lookUp(nil) }
+            return self.resolve(name, address: nil, until: deadline, promise)
+        }
+        let target: Target? =
+            self.direct.table.address(of: node).map { Target(name: node, address: $0, isWorker: true) }
+            ?? answer.map { Target(name: $0.name, address: $0.address, isWorker: $0.isWorker) }
+        if target == nil, self.servers.hasIntroducer, .now < deadline {
+            self.direct.lookUp(node)
+            return self.direct.signal.wait(since: self.direct.signal.version, timeout: deadline - .now, on: self.eventLoop) {
+                self.resolve(node, address: address, until: deadline, promise)
+            }
+        }
+        if self.direct.table.lookup == node { self.direct.lookUp(nil) }
+        if let found = target ?? address.map({ Target(name: node, address: $0, isWorker: false) }) {
+            return promise.succeed(found)
+        }
+        promise.fail(
+            self.servers.hasIntroducer
+                ? AdminError.notFound("no Node named \(node) is in the node network; see gotunnelctl workers on a controller")
+                : AdminError(502, "\(node) has not been introduced, and no server of version 0.4.0 or later is linked"))
+    }
+
+    private func send(to target: Target, from source: PacketAddress, to destination: PacketAddress) -> EventLoopFuture<PingProbe>
+    {
+        let (worker, address): (String, NodeAddress) = (target.name, target.address)
         let mark: UInt32 = .random(in: 0 ... .max)
         var probe = PingProbe(path: [self.servers.settings.name, worker], rttSeconds: nil, reason: nil)
         if case .ipv6 = source { probe.family = "IPv6" }
@@ -72,9 +109,12 @@ final class PathPinger {
                     AdminError(502, "no link to a server, and none to \(worker): \(self.direct.problem(of: address) ?? "")"))
         }
         let promise: EventLoopPromise<PingProbe> = self.eventLoop.makePromise()
-        let server: String? = self.servers.connections.first { $0.session === link }?.peer?.name
-        if let server { probe.path.insert(server, at: 1) }
-        if server != nil {
+        let carrier: ServerConnection? = self.servers.connections.first { $0.session === link }
+        let server: String? = carrier?.peer?.name
+        if let server {
+            probe.path = [probe.path[0], server] + (carrier?.nodeNetwork?.own.contains(address) == true ? [] : [worker])
+        }
+        if server != nil, target.isWorker {
             probe.relayReason =
                 self.direct.problem(of: address)
                 ?? (self.direct.links[address]?.isInTrial == true

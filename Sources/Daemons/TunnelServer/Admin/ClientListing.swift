@@ -92,7 +92,8 @@ extension ClientRow {
         self.init(
             name: session.name, instance: session.instance.description, addr: session.address, servers: [server],
             since: session.since, streams: state.streams, exposures: session.registration?.entries.map(\.declaration.name) ?? [],
-            version: session.software, linked: state.isAttached, rttSeconds: state.roundTrip?.inSeconds, resumes: state.resumes,
+            version: Version.parts(of: session.software).version, linked: state.isAttached,
+            rttSeconds: state.roundTrip?.inSeconds, resumes: state.resumes,
             replayBytes: state.replayBytes, bytesIn: Int(clamping: state.bytesReceived), bytesOut: Int(clamping: state.bytesSent))
         self.backup = session.holdsName ? nil : true
     }

@@ -28,7 +28,9 @@ extension ClusterView {
     }
 
     /// The other servers sorted by name, followed by the configured addresses that have not answered yet.
-    func peers(besides own: ServerName, _ directory: ClusterDirectory) -> [PeerStatus] {
+    func peers(
+        besides own: ServerName, _ directory: ClusterDirectory, findings: [ServerName: [ReportedFinding]] = [:]
+    ) -> [PeerStatus] {
         let software = Dictionary(
             directory.otherServers.map { ($0.member.name, $0.record?.software) }, uniquingKeysWith: { first, _ in first })
         let unanswered = self.unanswered.map { place in
@@ -36,10 +38,16 @@ extension ClusterView {
             return PeerStatus(name: address, addr: address, state: .unlinked, reason: place.problem)
         }
         return self.members.filter { $0.name != own }.map { member in
-            PeerStatus(
+            let parts: (version: String, build: String?)? = software[member.name]?.map(Version.parts)
+            var peer = PeerStatus(
                 name: member.name, addr: member.addresses.first.map { "\($0.host):\($0.port)" } ?? "unknown",
                 state: PeerStatus.State(rawValue: member.state.rawValue) ?? .suspect,
-                rttSeconds: self.roundTrips[member.name]?.inSeconds, version: software[member.name] ?? nil)
+                rttSeconds: self.roundTrips[member.name]?.inSeconds, version: parts?.version)
+            (peer.build, peer.findings) = (parts?.build, findings[member.name])
+            if let problem = self.reports[member.name]?.diskProblem {
+                peer.findings = [ReportedFinding(subject: "state_dir", message: problem)] + (peer.findings ?? [])
+            }
+            return peer
         } + unanswered
     }
 }

@@ -35,7 +35,7 @@ struct ServerAdmin: AdminSource {
                 engineWarning: view.leadership.flatMap { self.shared.settings.current.engineWarning(running: $0.engine) },
                 etcdEndpoint: view.etcdEndpoint, waiting: isSingle ? nil : view.waiting, ready: problem == nil, reason: problem,
                 draining: self.shared.admission.isDraining,
-                peers: view.peers(besides: self.shared.name, self.shared.directory),
+                peers: view.peers(besides: self.shared.name, self.shared.directory, findings: await self.server.fleet.findings()),
                 clients: sessions.linked + sessions.waiting, clusterClients: self.shared.directory.clientCount,
                 streams: await self.loops.recentStreamCount(), services: self.services,
                 process: ProcessStatus.current(
@@ -53,6 +53,9 @@ struct ServerAdmin: AdminSource {
         status.workers = await self.server.fleet.totals()
         status.lostVotes = view.lostVotes.isEmpty ? nil : view.lostVotes
         status.committed = [view.committed.era, view.committed.ballot.term, view.committed.ballot.sequence]
+        let elections: Int = self.shared.directory.recentElections
+        status.recentElections = elections == 0 ? nil : elections
+        status.findings = DaemonReport(findings: self.server.fleet.reporter.machineFindings).findings.rows
         return .server(status)
     }
 
@@ -65,7 +68,8 @@ struct ServerAdmin: AdminSource {
     func exposures() async throws -> [ExposureRow] { await ClusterExposures.rows(self.shared.directory, self.loops) }
 
     func peers() async throws -> [PeerStatus] {
-        await self.shared.cluster.view().peers(besides: self.shared.name, self.shared.directory)
+        await self.shared.cluster.view().peers(
+            besides: self.shared.name, self.shared.directory, findings: await self.server.fleet.findings())
     }
 
     func streams() async throws -> [StreamRow] {
@@ -93,10 +97,12 @@ struct ServerAdmin: AdminSource {
         rows += self.shared.podInterception?.rows ?? []
         rows += self.shared.routing.pods?.refusedRows ?? []
         rows += self.server.nodeNetwork.rows
-        return rows + (try await self.paths())
+        return rows + (try await self.pathRoutes())
     }
 
-    private func paths() async throws -> [RouteRow] {
+    func paths() async throws -> [PathRow] { await self.server.fleet.paths() }
+
+    private func pathRoutes() async throws -> [RouteRow] {
         let dialled: [RouteRow] = try await self.server.dialer.eventLoop.submit { self.server.dialer.value.rows }.get()
         guard let table = self.shared.routing.nodes?.current else { return dialled }
         let reports: [[(worker: String, report: PathReport?)]] = await self.loops.map { loop in
@@ -129,10 +135,26 @@ struct ServerAdmin: AdminSource {
         ).connect(request, for: caller)
     }
 
-    func ping(worker: String?) async throws -> [PingProbe] {
-        guard let worker else { throw AdminError(400, "name the worker to ping; see gotunnelctl workers") }
-        try self.shared.directory.expectSession(with: worker, enrolledIn: self.shared.enrolment)
-        return try await self.server.pinger.ping(worker)
+    func ping(worker node: String?) async throws -> [PingProbe] {
+        guard let node else { throw AdminError(400, "name the worker to ping; see gotunnelctl workers") }
+        let locator = NodeLocator(directory: self.shared.directory, routing: self.shared.routing, store: self.shared.enrolment)
+        guard let found = locator.locate(node) else {
+            throw AdminError.notFound(
+                "no worker named \(node) is enrolled or connected, and no server or Node has that name or address; "
+                    + "see gotunnelctl workers")
+        }
+        switch found.kind {
+        case .worker:
+            try self.shared.directory.expectSession(with: found.name, enrolledIn: self.shared.enrolment)
+            return try await self.server.pinger.ping(found.name)
+        case .server: return [try await self.server.pinger.ping(server: found.name)]
+        case .host:
+            let address: String = found.address?.description ?? found.name
+            var probe = PingProbe(
+                path: [self.shared.name, found.name], rttSeconds: nil, reason: "reached without the tunnel; run ping \(address)")
+            probe.untunnelledAddress = address
+            return [probe]
+        }
     }
 
     func administer(_ change: ClusterChange) async throws -> ActionResult {

@@ -41,6 +41,7 @@ final class ClusterDirectory: Sendable {
         var knownPeers = KnownPeers()
         var ports = PortTable()
         var leadership: Leadership?
+        var elections = ElectionHistory()
         var requests: [UInt64: @Sendable (RequestOutcome) -> Void] = [:]
         /// Starts at a random value: an answer to the previous process may still be in flight.
         var lastRequest = UInt64.random(in: 0..<1 << 62)
@@ -132,6 +133,7 @@ final class ClusterDirectory: Sendable {
     }
 
     var leadership: Leadership? { self.state.withLock { $0.leadership } }
+    var recentElections: Int { self.state.withLock { $0.elections.count(now: .now) } }
 
     /// Those with a session on any server.
     var clientNames: Set<String> { self.state.withLock { Set($0.own.keys).union($0.owners.keys) } }
@@ -296,7 +298,10 @@ final class ClusterDirectory: Sendable {
         case .memberChanged(let member): self.set(member.name, member)
         case .memberForgotten(let name): self.set(name, nil)
         case .leadershipChanged(let leadership):
-            self.state.withLock { $0.leadership = leadership }
+            self.state.withLock { state in
+                state.leadership = leadership
+                state.elections.note(term: leadership.term, now: .now)
+            }
             self.state.withLock { $0.listeners.servers }()
         case .answered(let id, let outcome): self.state.withLock { $0.requests.removeValue(forKey: id) }?(outcome)
         case .send, .challenge, .spread, .recordsChanged, .committed, .awaitsSettings, .secretRejected: break

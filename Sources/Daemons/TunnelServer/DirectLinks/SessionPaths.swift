@@ -11,6 +11,7 @@ final class SessionPaths {
     private let client: String
     private let access: AccessSource
     private let nodes: NodeDirectory
+    private let nodeLocator: NodeLocator
     private var lastAnswer: Introductions?
     var report: PathReport {
         didSet { if self.isActive { self.nodes.introducer.update { $0.asked(by: self.client) } } }
@@ -23,7 +24,8 @@ final class SessionPaths {
         }
     }
 
-    init(_ report: PathReport, of client: String, access: AccessSource, nodes: NodeDirectory) {
+    init(_ report: PathReport, of client: String, access: AccessSource, nodes: NodeDirectory, locator: NodeLocator) {
+        self.nodeLocator = locator
         self.report = report
         self.client = client
         self.access = access
@@ -58,6 +60,11 @@ final class SessionPaths {
         if answer.isEnabled {
             answer.networks = self.access.rules.current.networks
             answer.observedPort = UInt16(exactly: HostPort(source)?.port ?? 0) ?? 0
+        }
+        if let lookup = self.report.lookup, let found = self.nodeLocator.locate(lookup), let address = found.address?.node,
+            WireName.isValid(found.name), self.nodes.current.owners[address] != nil
+        {
+            answer.resolution = .init(lookup: lookup, name: found.name, address: address, isWorker: found.kind == .worker)
         }
         if exchange(&self.lastAnswer, with: answer) != answer { driver.send(.introductions(answer)) }
     }

@@ -1,5 +1,6 @@
 import AdminModel
 import ClusterAPI
+import Daemon
 import Support
 import TunnelWire
 
@@ -38,6 +39,11 @@ struct FleetLedger {
 
         /// A server before version 0.3.0 sends no reports.
         func link(at server: ServerName) -> WorkerLink { self.links[server] ?? WorkerLink(isAttached: true) }
+
+        /// The worker sends all of its servers the same.
+        var report: DaemonReport? {
+            self.holders.lazy.compactMap { self.links[$0] }.first { $0.isAttached && !$0.details.report.isEmpty }?.details.report
+        }
     }
 
     /// In milliseconds: how long the history of a name that is neither enrolled nor connected is kept. A report can arrive
@@ -210,9 +216,31 @@ struct FleetLedger {
     var totals: WorkerTotals {
         let listed = self.listed
         let offline = listed.filter { self.entries[$0]?.isOnline != true }
-        return WorkerTotals(
+        var totals = WorkerTotals(
             online: listed.count - offline.count, offline: offline.count,
             offlineNames: Array(offline.sorted().prefix(WorkerTotals.nameLimit)))
+        var counts: [String: Int] = [:]
+        for entry in self.entries.values where entry.isOnline && !entry.history.version.isEmpty {
+            counts[entry.history.version, default: 0] += 1
+        }
+        totals.versions = counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(WorkerTotals.nameLimit).map {
+            let (version, build): (String, String?) = Version.parts(of: $0.key)
+            return WorkerTotals.VersionCount(version: Version.exact(version, build: build), count: $0.value)
+        }
+        return totals
+    }
+
+    /// The workers' links with all servers, and with each other.
+    var paths: [PathRow] {
+        var rows: [PathRow] = []
+        for (name, entry) in self.entries {
+            for server in entry.holders {
+                guard let details = entry.links[server]?.details, !details.isEmpty else { continue }
+                rows += PathRow.both((details.toWorker, details.fromWorker), of: server, with: name)
+            }
+            for path in entry.report?.paths ?? [] { rows.append(PathRow(from: name, to: path.destination, path.measurement)) }
+        }
+        return rows
     }
 
     func page(_ query: ListQuery) -> Page<WorkerRow> {
@@ -230,10 +258,13 @@ struct FleetLedger {
                 server: server, linked: link.isAttached, streams: entry.links[server].map { Int($0.streams) },
                 rttSeconds: link.roundTrip == 0 ? nil : Double(link.roundTrip) / 1e6)
         }
-        return WorkerRow(
+        let (version, build): (String, String?) = Version.parts(of: history.version)
+        var row = WorkerRow(
             name: name, state: entry.isOnline ? .online : .offline, enrolled: self.enrolled.contains(name),
             lastSeen: history.lastSeen == 0 ? nil : Timestamp(milliseconds: Int64(clamping: history.lastSeen)),
-            version: history.version.isEmpty ? nil : history.version, addr: history.address.isEmpty ? nil : history.address,
+            version: version.isEmpty ? nil : version, addr: history.address.isEmpty ? nil : history.address,
             bytesIn: Int(clamping: traffic.received), bytesOut: Int(clamping: traffic.sent), links: links)
+        (row.build, row.findings) = (build, entry.report?.findings.rows)
+        return row
     }
 }

@@ -27,8 +27,12 @@ actor FleetMonitor {
     private let unsaved = Live<[String: WorkerHistory]>([:])
     private let writer: StateWriter
     private let enrolment: EnrolmentService
+    nonisolated let reporter: ServerReporter
     /// A scrape cannot wait for this actor.
     private let missing = Live<Set<String>>([])
+    private let busiestPaths = Live<[PathRow]>([])
+    /// Of this server, and of the peers that answer.
+    private var reports: [ServerName: DaemonReport] = [:]
     private var ephemeral = EphemeralWorkers()
     private var verdict = EphemeralWorkers.Verdict()
     private var ledger: FleetLedger
@@ -46,8 +50,9 @@ actor FleetMonitor {
 
     init(
         settings: Live<ServerSettings>, directory: ClusterDirectory, routing: RoutingTable, logger: Logger, admission: Admission,
-        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService
+        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService, reporter: ServerReporter
     ) {
+        self.reporter = reporter
         self.settings = settings
         self.enrolment = enrolment
         let file = FleetFile(directory: settings.current.stateDirectory)
@@ -74,6 +79,7 @@ actor FleetMonitor {
         while (try? await Task.sleep(for: self.interval)) != nil {
             await self.update(isSweep: self.sweptAt.map { .now - $0 >= Self.sweepInterval } ?? true)
             await self.report()
+            self.busiestPaths.replace(with: PathGauges.selection(of: self.currentPaths, now: .now()))
             await self.revokeExpired()
             let spacing = self.ledger.hasNews ? .milliseconds(5 * self.ledger.names.count) : Self.saveInterval
             if .now - self.savedAt >= spacing { self.save() }
@@ -84,7 +90,9 @@ actor FleetMonitor {
     nonisolated func observe(_ registry: MetricsRegistry) {
         let series = GaugeFamily("gotunnel_client_missing", help: "1 for a worker that is offline.", in: registry)
         let total = registry.gauge("gotunnel_clients_missing", help: "Workers that are offline.")
-        registry.onScrape { [missing, routing = self.routing] in
+        let paths = PathGauges(in: registry)
+        registry.onScrape { [missing, busiestPaths, routing = self.routing] in
+            paths.set(busiestPaths.current)
             let names: [String] = missing.current.union(routing.offlineNodes).sorted()
             series.set(names.map { ([("client", $0)], 1) })
             total.set(names.count)
@@ -118,6 +126,19 @@ actor FleetMonitor {
             page.rows[index].nodeAddress = addresses[row.name]?.description
         }
         return page
+    }
+
+    func paths() async -> [PathRow] {
+        await self.updateIfStale()
+        return self.currentPaths.ordered()
+    }
+
+    func findings() -> [ServerName: [ReportedFinding]] { self.reports.compactMapValues(\.findings.rows) }
+
+    private var currentPaths: [PathRow] {
+        self.ledger.paths
+            + self.reports.flatMap { name, report in report.paths.map { PathRow(from: name, to: $0.destination, $0.measurement) }
+            }
     }
 
     /// In a small fleet, an answer is always current.
@@ -159,6 +180,7 @@ actor FleetMonitor {
             do {
                 let report = try FleetReport(message: message)
                 self.exchange.received(report, from: peer)
+                self.reports[peer] = report.own
                 self.ledger.merge(report.items, from: peer, now: WallClock.milliseconds)
                 names.formUnion(report.items.map(\.name))
             } catch {
@@ -210,11 +232,17 @@ actor FleetMonitor {
     }
 
     private func report() async {
-        let first = self.loops.all[0]
+        let (first, own) = (self.loops.all[0], await self.reporter.report())
         guard let peers = try? await first.eventLoop.submit({ first.value.relay.reportingPeers }).get() else { return }
         self.exchange.note(changed: self.ledger.changed)
         self.ledger.changed = []
-        let messages = self.exchange.reports(to: peers, from: self.ledger).mapValues(\.message)
+        self.reports = self.reports.filter { peers.contains($0.key) }
+        self.reports[self.directory.name] = own
+        let messages: [ServerName: ByteBuffer] = self.exchange.reports(to: peers, from: self.ledger).mapValues { workers in
+            var report: FleetReport = workers
+            report.own = own
+            return report.message
+        }
         first.post { loop in for (peer, message) in messages { loop.relay.send(message, to: peer) } }
     }
 

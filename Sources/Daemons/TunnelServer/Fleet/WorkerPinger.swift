@@ -36,6 +36,21 @@ final class WorkerPinger: Sendable {
         return probes
     }
 
+    /// On a data session, which relayed streams and packets take.
+    func ping(server: ServerName) async throws -> PingProbe {
+        guard server != self.directory.name else { return PingProbe(path: [server], rttSeconds: 0, reason: nil) }
+        let first: NIOLoopBound<RelayService> = self.relays.all[0]
+        let promise: EventLoopPromise<PingResult> = first.eventLoop.makePromise()
+        first.post { relay in
+            guard let (_, driver) = relay.sessions.last(where: { $0.0 == server && $0.1.isAttached }) else {
+                return promise.succeed(.failed("there is no link; see gotunnelctl peers"))
+            }
+            driver.ping { promise.succeed($0) }
+        }
+        let result: PingResult = try await promise.futureResult.get()
+        return PingProbe(path: [self.directory.name, server], rttSeconds: result.roundTrip?.inSeconds, reason: result.reason)
+    }
+
     func received(_ message: ByteBuffer, from peer: ServerName) {
         guard let ping = try? PingMessage(message: message) else { return }
         switch ping.content {

@@ -57,7 +57,7 @@ package final class GotunnelServer: Service {
         ) { logger.warning("installation-id was damaged and is rebuilt", metadata: ["reason": "\($0)"]) }
         var party = LocalParty(
             role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
-            software: "gotunnel/\(Version.current)")
+            software: Version.software)
         let etcd: EtcdAccess? = try EtcdAccess.load(settings.cluster, in: configEnvironment)
         let plan = try ClusterPlan.load(
             settings, isSetUp: configEnvironment.files.exists(PackageLayout.setupRecord(beside: loaded.path)),
@@ -127,7 +127,11 @@ package final class GotunnelServer: Service {
         self.fleet = FleetMonitor(
             settings: shared.settings, directory: shared.directory, routing: shared.routing, logger: shared.logger,
             admission: shared.admission, store: shared.enrolment, inbox: shared.fleetInbox, loops: loops,
-            enrolment: self.enrolment)
+            enrolment: self.enrolment,
+            reporter: ServerReporter(
+                directory: shared.directory, admission: shared.admission, services: shared.services,
+                clusterSettings: shared.clusterSettings, nodeDevice: shared.nodeDevice, budget: shared.budget,
+                certificates: self.reloader.certificates, loops: loops))
         self.pinger = pinger
         self.kubernetes = KubernetesSync(
             table: shared.routing, metrics: shared.egressMetrics, stateDirectory: settings.stateDirectory, logger: shared.logger)

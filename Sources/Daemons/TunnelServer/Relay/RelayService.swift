@@ -68,6 +68,8 @@ final class RelayService: PeerHost {
 
     var drivers: [SessionDriver] { self.inbound.values.map(\.driver) + self.outbound.drivers }
 
+    var sessions: [(ServerName, SessionDriver)] { self.inbound.values.map { ($0.server, $0.driver) } + self.outbound.sessions }
+
     func session(forwardingTo server: LinkHint.Server) -> SessionDriver? { self.outbound.driver(forwardingTo: server) }
 
     // MARK: Inbound sessions
@@ -126,8 +128,7 @@ final class RelayService: PeerHost {
 
     /// The peers that answer and have ``HelloCapability/reports``. To others, messages 7 and 8 are a protocol violation.
     var reportingPeers: Set<ServerName> {
-        let sessions = self.inbound.values.map { ($0.server, $0.driver) } + self.outbound.sessions
-        return Set(sessions.filter { $0.1.isResponsive && $0.1.peerCapabilities & HelloCapability.reports != 0 }.map(\.0))
+        Set(self.sessions.filter { $0.1.isResponsive && $0.1.peerCapabilities & HelloCapability.reports != 0 }.map(\.0))
     }
 
     /// Prefers the outbound session. An inbound one is the fallback, because a path may be open in one direction only.
@@ -153,7 +154,7 @@ final class RelayService: PeerHost {
 
     /// Resets the relayed streams that begin or end here and that this server would no longer allow.
     func reviewStreams(offered: Set<String>, _ access: ClientAccess, _ filter: RegistryFilter) {
-        for (server, driver) in self.inbound.values.map({ ($0.server, $0.driver) }) + self.outbound.sessions {
+        for (server, driver) in self.sessions {
             driver.withdrawStreams { open, isOpenedHere in
                 switch (open.destination, isOpenedHere) {
                 case (.service(let service), false):

@@ -69,7 +69,8 @@ final class SessionRouting {
 
     func received(_ report: PathReport) {
         guard let nodes = self.table.nodes else { return }
-        self.paths = self.paths ?? SessionPaths(report, of: self.client, access: self.access, nodes: nodes)
+        let locator = NodeLocator(directory: self.directory, routing: self.table, store: self.access.enrolment)
+        self.paths = self.paths ?? SessionPaths(report, of: self.client, access: self.access, nodes: nodes, locator: locator)
         self.paths?.report = report
         self.applyRules()
     }

@@ -64,6 +64,9 @@ final class ClientSession: SessionDelegate {
     private var hasTimedOut: Bool = false
     /// The traffic that samples have covered, including those of the previous process.
     private var sampled: WorkerHistory.Traffic
+    /// What the client has reported of its direct links since the last sample.
+    private var direct = WorkerHistory.Traffic()
+    private var report = DaemonReport()
     /// After a handoff: until when relayed streams wait for the client to resume.
     private var awaitedUntil: Instant?
     var onEnd: (ClientSession, SessionEnd) -> Void = { _, _ in }
@@ -160,10 +163,14 @@ final class ClientSession: SessionDelegate {
             isAttached: state.isAttached, streams: UInt32(clamping: state.streams),
             roundTrip: UInt32(clamping: (state.roundTrip?.wholeNanoseconds ?? 0) / 1_000))
         link.hasTimedOut = !state.isAttached && self.hasTimedOut
+        (link.details.toWorker, link.details.fromWorker) = self.driver.measurements
+        link.details.report = self.report
         return SessionSample(
             name: self.name, version: self.software, address: self.address,
-            traffic: .init(
-                received: total.received - min(total.received, before.received), sent: total.sent - min(total.sent, before.sent)),
+            traffic: exchange(&self.direct, with: .init())
+                + .init(
+                    received: total.received - min(total.received, before.received),
+                    sent: total.sent - min(total.sent, before.sent)),
             link: self.holdsName ? link : nil, isSeen: state.isAttached)
     }
 
@@ -329,6 +336,12 @@ final class ClientSession: SessionDelegate {
         if let registration = self.registration { registration.apply(register) } else { self.refuseExposures() }
     }
 
+    private func received(_ frame: WorkerReport) {
+        self.report = frame.report.shifted(from: frame.time, to: Timestamp.now().milliseconds)
+        self.direct = self.direct + WorkerHistory.Traffic(received: frame.directSent, sent: frame.directReceived)
+        self.onChange(self)
+    }
+
     /// A backup's answer to REGISTER. It also informs clients that do not know BACKUP.
     private func refuseExposures() {
         guard let register = self.register, let reason = self.backupReason else { return }
@@ -353,6 +366,7 @@ final class ClientSession: SessionDelegate {
 
     func session(_ session: SessionDriver, received message: ControlMessage) {
         if case .register(let register) = message { self.received(register) }
+        if case .report(let frame) = message { self.received(frame) }
         if case .goAway = message { self.onDrain(self) }
         if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
         if case .paths(let report) = message { self.routing.received(report) }

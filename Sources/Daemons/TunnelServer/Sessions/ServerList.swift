@@ -118,6 +118,6 @@ extension ServerSettings {
     /// This server's entry in the registry.
     func record(isDraining: Bool) -> ServerRecord {
         ServerRecord(
-            clientAddresses: self.advertise.map(\.peerAddress), isDraining: isDraining, software: "gotunnel/\(Version.current)")
+            clientAddresses: self.advertise.map(\.peerAddress), isDraining: isDraining, software: Version.software)
     }
 }

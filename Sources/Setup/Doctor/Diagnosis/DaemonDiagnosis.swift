@@ -18,8 +18,8 @@ enum DaemonDiagnosis {
             .orIfEmpty(Finding(.configuration, .ok, "valid"))
     }
 
-    /// - Parameter version: of this program.
-    static func daemon(_ facts: DaemonFacts, version: String = Version.current) -> Finding {
+    /// - Parameter version: of this program, like `build`.
+    static func daemon(_ facts: DaemonFacts, version: String = Version.current, build: String? = Version.build) -> Finding {
         let unit = Self.unit(of: facts.config)
         switch facts.state {
         case .stopped:
@@ -30,11 +30,11 @@ enum DaemonDiagnosis {
         case .forbidden(let reason): return Finding(.daemon, .skipped, reason)
         case .unresponsive(let reason):
             return Finding(.daemon, .fault, reason, remedy: "see its log and whether it is short of CPU; restart it if it hangs")
-        case .running(let status): return Self.running(status, socket: facts.socket, ownVersion: version)
+        case .running(let status): return Self.running(status, socket: facts.socket, ownVersion: version, ownBuild: build)
         }
     }
 
-    private static func running(_ status: DaemonStatus, socket: String, ownVersion: String) -> Finding {
+    private static func running(_ status: DaemonStatus, socket: String, ownVersion: String, ownBuild: String?) -> Finding {
         let (version, isDraining, reason) =
             switch status {
             case .server(let server): (server.version, server.draining, server.reason)
@@ -44,12 +44,13 @@ enum DaemonDiagnosis {
             return Finding(.daemon, .warning, "draining: it accepts no clients", remedy: "to cancel, run gotunnelctl undrain")
         }
         if let reason { return Finding(.daemon, .fault, "not ready: \(reason)") }
-        guard version == ownVersion else {
+        let (running, installed): (String, String) = (status.process.build ?? version, ownBuild ?? ownVersion)
+        guard version == ownVersion, running == installed || status.process.build == nil || ownBuild == nil else {
             return Finding(
-                .daemon, .warning, "version \(version) is running, but gotunnelctl is \(ownVersion)",
+                .daemon, .warning, "version \(running) is running, but gotunnelctl is \(installed)",
                 remedy: "run gotunnelctl upgrade --socket \(socket)")
         }
-        return Finding(.daemon, .ok, "ready, version \(version), up \(HumanText.duration(status.process.uptimeSeconds))")
+        return Finding(.daemon, .ok, "ready, version \(running), up \(HumanText.duration(status.process.uptimeSeconds))")
     }
 
     /// The systemd unit that reads this file.

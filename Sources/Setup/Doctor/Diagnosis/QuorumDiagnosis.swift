@@ -8,8 +8,9 @@ enum QuorumDiagnosis {
         guard let status = daemon.server else { return [Finding(.quorum, .skipped, daemon.absence)] }
         guard status.role != .single else { return [Finding(.quorum, .ok, "a single server needs none")] }
         let engine = status.engine.flatMap(ClusterSettings.Engine.init) ?? configuredEngine
-        let mismatch = status.engineWarning.map { [Finding(.quorum, .warning, $0)] } ?? []
-        return (engine == .etcd ? [Self.etcd(status)] : Self.embedded(status)) + mismatch
+        let warnings: [String?] = [status.engineWarning, ServerStatus.warning(aboutElections: status.recentElections ?? 0)]
+        return (engine == .etcd ? [Self.etcd(status)] : Self.embedded(status))
+            + warnings.compactMap { $0.map { Finding(.quorum, .warning, $0) } }
     }
 
     private static func etcd(_ status: ServerStatus) -> Finding {

@@ -10,10 +10,13 @@ enum HostProbe {
         DaemonFacts(role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout))
     }
 
-    static func unhealthyExposures(of daemon: DaemonFacts, timeout: Duration) async -> Page<ExposureRow>? {
-        let (admin, query) = (AdminClient(socket: daemon.socket, timeout: timeout), ListQuery(filter: "healthy=false", limit: 10))
-        guard daemon.server != nil, let answer = try? await admin.list("exposures", query), let total = answer.total,
-            let rows: [ExposureRow] = try? AdminClient.decode(answer.body)
+    /// The first ten rows of a server's list that match.
+    static func rows<Row: Decodable>(
+        of resource: String, matching filter: String, _ daemon: DaemonFacts, timeout: Duration
+    ) async -> Page<Row>? {
+        let (admin, query) = (AdminClient(socket: daemon.socket, timeout: timeout), ListQuery(filter: filter, limit: 10))
+        guard daemon.server != nil, let answer = try? await admin.list(resource, query), let total = answer.total,
+            let rows: [Row] = try? AdminClient.decode(answer.body)
         else { return nil }
         return Page(rows: rows, total: total)
     }

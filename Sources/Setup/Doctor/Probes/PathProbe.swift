@@ -5,13 +5,16 @@ import NIOCore
 /// Sends ICMP echoes and opens TCP connections. No thread blocks, so many can wait at once.
 struct PathProbe: Sendable {
     let timeout: Duration
+    /// How often a socket is checked, and so the precision of a round trip.
+    var pollInterval: Duration = .milliseconds(10)
 
     private static let smallSize: Int = 64
     /// Loopback's MTU exceeds what IPv4 allows.
     private static let largestSize: Int = 9_000
     private static let echoesPerTimeout: Int = 3
 
-    func echo(_ address: IPAddress) async -> NodeHealth.Echo {
+    /// - Parameter isSmallOnly: leaves out the packet of full size.
+    func echo(_ address: IPAddress, isSmallOnly: Bool = false) async -> NodeHealth.Echo {
         let descriptor = socket(
             Self.domain(of: address), CInt(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue),
             CInt(address.isIPv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP))
@@ -22,6 +25,7 @@ struct PathProbe: Sendable {
         guard await self.isEchoed(size: Self.smallSize, on: descriptor, isIPv6: address.isIPv6) else {
             return .failed(PodNamespace.describe(EAGAIN))
         }
+        if isSmallOnly { return .answered(size: Self.smallSize) }
         let mtu: CInt = Self.option(
             address.isIPv6 ? IPV6_MTU : IP_MTU, of: descriptor, level: CInt(address.isIPv6 ? IPPROTO_IPV6 : IPPROTO_IP))
         let size = min(max(Int(mtu), Self.smallSize), Self.largestSize)
@@ -38,7 +42,7 @@ struct PathProbe: Sendable {
         guard descriptor >= 0 else { return "cannot open a socket" }
         defer { close(descriptor) }
         var code = Self.beginConnecting(descriptor, to: target.address ?? .any, port: target.port)
-        if code == EINPROGRESS, await Self.wait(for: POLLOUT, on: descriptor, until: .now + self.timeout) {
+        if code == EINPROGRESS, await self.wait(for: POLLOUT, on: descriptor, until: .now + self.timeout) {
             code = Self.option(SO_ERROR, of: descriptor, level: SOL_SOCKET)
         }
         return code == 0 || code == ECONNREFUSED ? nil : PodNamespace.describe(code)
@@ -56,7 +60,7 @@ struct PathProbe: Sendable {
         for _ in 0..<Self.echoesPerTimeout {
             send(descriptor, request, request.count, 0)
             let deadline = ContinuousClock.now + self.timeout / Self.echoesPerTimeout
-            while await Self.wait(for: POLLIN, on: descriptor, until: deadline) {
+            while await self.wait(for: POLLIN, on: descriptor, until: deadline) {
                 guard recv(descriptor, &reply, size + 1, 0) == skipped + request.count, reply[skipped] == replyType else {
                     continue
                 }
@@ -77,11 +81,11 @@ struct PathProbe: Sendable {
         return target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
     }
 
-    private static func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
+    private func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
         var entry = pollfd(fd: descriptor, events: Int16(events), revents: 0)
         while ContinuousClock.now < deadline, !Task.isCancelled {
             if poll(&entry, 1, 0) > 0 { return true }
-            try? await Task.sleep(for: .milliseconds(10))
+            try? await Task.sleep(for: self.pollInterval)
         }
         return false
     }

@@ -133,6 +133,7 @@ extension Session {
         self.datagramRate?.spend(self.creditDue.isEmpty ? bytes : 2 * bytes)
         self.creditRate?.fill(now: now)
         self.creditRate?.spend(bytes)
+        self.unsequencedBytes.received &+= UInt64(bytes)
         return true
     }
 }

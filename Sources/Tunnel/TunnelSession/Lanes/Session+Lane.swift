@@ -35,6 +35,7 @@ extension Session {
 
     /// Charges a packet to the bandwidth limit. It does not wait: the main link repays the debt.
     package mutating func sentOnLane(_ packet: Packet, now: Instant) {
+        self.unsequencedBytes.sent &+= UInt64(packet.frameLength)
         self.sendRate?.fill(now: now)
         self.sendRate?.spend(packet.frameLength)
     }

@@ -34,6 +34,7 @@ package struct LocalParty: Sendable {
             capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
             | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
             | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6 | HelloCapability.pairSignals
+            | HelloCapability.usage
         return hello
     }
 }

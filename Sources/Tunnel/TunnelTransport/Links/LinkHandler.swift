@@ -73,6 +73,22 @@ final class LinkHandler: ChannelInboundHandler {
 
     private var path: PathSample? { self.context.flatMap { TCPInfo.of($0.channel)?.path } }
 
+    /// Adds the socket's part. Nil if the link is closed, or the kernel is too old.
+    func complete(_ partial: LinkReading) -> LinkReading? {
+        guard let channel = self.context?.channel, let info = TCPInfo.of(channel), let path = info.path,
+            let sending = info.sending
+        else { return nil }
+        var reading: LinkReading = partial
+        (reading.delivered, reading.segments) = (path.delivered, sending.segments)
+        reading.retransmissions = sending.retransmissions
+        (reading.roundTrip, reading.shortestRoundTrip) = (path.roundTrip, path.shortestRoundTrip)
+        reading.isBacklogged = partial.isBacklogged || sending.unsent > 0
+        reading.hasFlight = sending.inFlight > 2 * path.segment
+        reading.isPeerWindowFull = sending.peerWindow.map { 3 * sending.inFlight >= 2 * $0 } == true
+        reading.isSendBufferFull = SocketBuffer.isSendBufferFull(of: channel)
+        return reading
+    }
+
     /// Whether the link is so fast that waiting behind 64 KiB is negligible.
     var isFast: Bool { self.unsent.isFast }
 

@@ -52,15 +52,28 @@ package struct SocketBuffer {
     /// A sender is woken when a third is free, and a receive window may be as little as half of the buffer.
     private var fullShare: Double { self.direction == .send ? 0.65 : 0.45 }
 
-    mutating func check(_ channel: any Channel) {
-        self.unchecked = 0
+    /// Nil if the socket is closed.
+    private static func memory(of socket: CInt) -> (receiveSize: Int, sendSize: Int, queued: Int)? {
         // SK_MEMINFO_RCVBUF is at 1, SNDBUF at 3, and WMEM_QUEUED at 5.
         var memory = [UInt32](repeating: 0, count: 6)
         var length = socklen_t(4 * memory.count)
+        guard getsockopt(socket, SOL_SOCKET, Self.memoryOption, &memory, &length) == 0 else { return nil }
+        return (Int(memory[1]), Int(memory[3]), Int(memory[5]))
+    }
+
+    static func isSendBufferFull(of channel: any Channel) -> Bool {
+        guard let memory = channel.descriptor.flatMap(Self.memory) else { return false }
+        return Double(memory.queued) >= Double(memory.sendSize) * SocketBuffer(.send).fullShare
+    }
+
+    mutating func check(_ channel: any Channel) {
+        self.unchecked = 0
         let isSend: Bool = self.direction == .send
         guard let socket = channel.descriptor, let info = TCPInfo.of(channel), let path = info.path,
-            getsockopt(socket, SOL_SOCKET, Self.memoryOption, &memory, &length) == 0,
-            self.isCapped(size: Int(memory[isSend ? 3 : 1]), used: isSend ? Int(memory[5]) : info.receivedPerRoundTrip, on: path)
+            let memory = Self.memory(of: socket),
+            self.isCapped(
+                size: isSend ? memory.sendSize : memory.receiveSize, used: isSend ? memory.queued : info.receivedPerRoundTrip,
+                on: path)
         else { return }
         // The kernel doubles it.
         var size: CInt = Self.liftedSize / 2

@@ -21,10 +21,26 @@ struct TCPInfo {
     /// The most bytes that were read in one round trip.
     let receivedPerRoundTrip: Int
 
+    /// What `LinkMeter` needs besides `path`.
+    struct Sending {
+        let segments: Int
+        /// Without those that the other end reported as duplicates.
+        let retransmissions: Int
+        /// In bytes, like the following.
+        let unsent: Int
+        let inFlight: Int
+        /// Nil before Linux 5.4.
+        let peerWindow: Int?
+    }
+
+    /// Nil before Linux 4.19.
+    let sending: Sending?
+
     /// Byte offsets of the `tcpi_` fields with these names.
     private enum Offset {
         static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148
-        static let retransmits = 2, rcvSpace = 96, rcvOoopack = 224, end = 228
+        static let retransmits = 2, rcvSpace = 96, rcvOoopack = 224, totalRetrans = 100, notsentBytes = 144
+        static let dataSegsOut = 156, bytesSent = 200, bytesRetrans = 208, dsackDups = 216, sndWnd = 228, end = 232
     }
 
     /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
@@ -43,15 +59,23 @@ struct TCPInfo {
         self.quietTime = .milliseconds(field(Offset.lastDataRecv))
         self.receivedPerRoundTrip = bytes.count >= Offset.rcvSpace + 4 ? field(Offset.rcvSpace) : 0
         self.retransmits = Int(bytes[Offset.retransmits])
-        self.receivedOutOfOrder = bytes.count >= Offset.end ? field(Offset.rcvOoopack) : 0
+        self.receivedOutOfOrder = bytes.count >= Offset.rcvOoopack + 4 ? field(Offset.rcvOoopack) : 0
+        func count(_ offset: Int) -> Int { Int(clamping: bytes.load(fromByteOffset: offset, as: UInt64.self)) }
+        self.sending =
+            bytes.count < Offset.dsackDups + 4
+            ? nil
+            : Sending(
+                segments: field(Offset.dataSegsOut), retransmissions: field(Offset.totalRetrans) - field(Offset.dsackDups),
+                unsent: field(Offset.notsentBytes),
+                inFlight: count(Offset.bytesSent) - count(Offset.bytesRetrans) - count(Offset.bytesAcked),
+                peerWindow: bytes.count >= Offset.sndWnd + 4 ? field(Offset.sndWnd) : nil)
         guard bytes.count >= Offset.minRTT + 4 else {
             self.path = nil
             return
         }
-        let acknowledged = Int(clamping: bytes.load(fromByteOffset: Offset.bytesAcked, as: UInt64.self))
         self.path = PathSample(
             roundTrip: .microseconds(field(Offset.rtt)), shortestRoundTrip: .microseconds(field(Offset.minRTT)),
-            delivered: acknowledged + field(Offset.sacked) * field(Offset.sndMSS), segment: field(Offset.sndMSS),
+            delivered: count(Offset.bytesAcked) + field(Offset.sacked) * field(Offset.sndMSS), segment: field(Offset.sndMSS),
             congestionWindow: field(Offset.sndCwnd) * field(Offset.sndMSS))
     }
 }

@@ -74,6 +74,7 @@ extension SessionDriver: LinkOwner {
         case .reset(let id, let code): self.streamReset(id, code)
         case .control(.gossip) where !(self.delegate is any GossipReceiver):
             throw WireError(.unexpected, "GOSSIP on a session that is not between servers")
+        case .control(.usage(let usage)): self.received(usage)
         case .control(let message): self.delegate?.session(self, received: message)
         case .closed(let close):
             self.deliver(&packets)

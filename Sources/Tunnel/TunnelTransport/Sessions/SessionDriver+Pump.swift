@@ -90,6 +90,7 @@ extension SessionDriver {
             for (reason, count) in drops { PacketMetrics.shared.dropped(reason, count) }
         }
         self.dropAnsweredOpenings()
+        self.meterIfBusy()
         self.planTimer(upkeep.nextTimer)
     }
 

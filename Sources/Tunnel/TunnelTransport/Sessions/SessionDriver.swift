@@ -60,6 +60,10 @@ package final class SessionDriver {
     var lane: Lane?
     /// Read from and written to all its links.
     var linkBytes: Int = 0
+    /// When `linkBytes` had this value.
+    var meteringMark: (bytes: Int, time: Instant) = (0, .now)
+    /// Nil until the link has been busy.
+    var metering: Metering?
     var locals: [StreamID: LocalStream] = [:]
     var dirty: [StreamSocket] = []
     /// Sockets that received FIN in this loop iteration and have not passed it on yet.
@@ -266,8 +270,9 @@ package final class SessionDriver {
             SessionSnapshot(
                 isAttached: session.isAttached, isSuspect: session.isSuspect(now: now), isPeerDraining: session.isPeerDraining,
                 roundTrip: session.roundTrip, streams: streams, replayBytes: session.replayBytes, heldBytes: session.heldBytes,
-                resumes: session.resumes, replayedBytes: session.replayedBytes, bytesReceived: session.received,
-                bytesSent: session.sent)
+                resumes: session.resumes, replayedBytes: session.replayedBytes,
+                bytesReceived: session.received &+ session.unsequencedBytes.received,
+                bytesSent: session.sent &+ session.unsequencedBytes.sent)
         }(&self.session)
     }
 

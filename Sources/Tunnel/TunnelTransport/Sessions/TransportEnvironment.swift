@@ -18,6 +18,7 @@ package final class TransportEnvironment {
     let dialer: TargetDialer
     /// Empty. Its storage is used for the packets of each read.
     var sparePackets: [Packet] = []
+    var load = LoopLoad()
     private var poller: DatagramPoller?
 
     package init(eventLoop: any EventLoop, budget: MemoryBudget, metrics: TransportMetrics, isHedging: Bool = true) {

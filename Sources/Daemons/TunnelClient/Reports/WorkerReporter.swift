@@ -1,0 +1,81 @@
+import AdminModel
+import Daemon
+import Support
+import TunnelTransport
+import TunnelWire
+
+/// The driver of a `ReportPlan`. Bound to the event loop, where it runs for as long as the client does.
+final class WorkerReporter {
+    private static let interval: Duration = .seconds(2)
+
+    private weak var client: GotunnelClient?
+    private weak var worker: ClientWorker?
+    private var reports = ReportPlan<WireID>()
+    private let timer = TimerQueue.Timer()
+
+    init(client: GotunnelClient, worker: ClientWorker) { (self.client, self.worker) = (client, worker) }
+
+    func plan() {
+        self.worker?.environment.timers.set(self.timer, at: .now + Self.interval) {
+            guard let client = self.client, let worker = self.worker, !worker.links.isStopped else { return }
+            client.measuredPaths.replace(with: worker.paths)
+            self.send(DaemonReport(findings: Self.findings(client, worker), paths: worker.directPaths), by: worker.links)
+            self.plan()
+        }
+    }
+
+    private func send(_ report: DaemonReport, by links: ServerLinks) {
+        if let (sent, received) = links.direct?.takeBytes() { self.reports.countDirect(sent: sent, received: received) }
+        var drivers: [WireID: SessionDriver] = [:]
+        for connection in links.connections where connection.isUp {
+            guard let id = connection.sessionID, let driver = connection.session else { continue }
+            if driver.peerCapabilities & HelloCapability.usage != 0 { drivers[id] = driver }
+        }
+        let sessions: [(WireID, resumes: Int)] = drivers.map { ($0, $1.snapshot().resumes) }
+        for (id, frame) in self.reports.frames(for: report, to: sessions, time: Timestamp.now().milliseconds) {
+            drivers[id]?.send(.report(frame))
+        }
+    }
+
+    /// Not what the servers know anyway, such as the health of exposures and services.
+    private static func findings(_ client: GotunnelClient, _ worker: ClientWorker) -> [DaemonReport.Finding] {
+        var findings: [DaemonReport.Finding] = client.problems.withLock { $0 }.sorted { $0.key < $1.key }.map { .init($0, $1) }
+        if let problem = worker.port?.problem { findings.append(.init("client.listen", problem)) }
+        let announced: [[String: Bool]] = worker.links.connections.filter(\.isUp).compactMap(\.services)
+        for forward in worker.forwards.entries {
+            let isOffered: Bool = announced.isEmpty || announced.contains { $0[forward.service] != nil }
+            guard let problem = forward.problem ?? (isOffered ? nil : "no server offers this service to this client") else {
+                continue
+            }
+            findings.append(.init("forward \(forward.listen.address) to \(forward.service)", problem))
+        }
+        let routes: [RouteRow] = client.nodeDevice?.rows ?? []
+        return findings + MachineFindings.current(routes: routes, budget: client.budget, certificates: client.certificates)
+    }
+}
+
+extension ClientWorker {
+    private var directMeasurements: [(name: String, sent: PathMeasurement?, received: PathMeasurement?)] {
+        guard let direct = self.links.direct else { return [] }
+        return direct.links.compactMap { address, links in
+            let all: [(sent: PathMeasurement?, received: PathMeasurement?)] = links.sessions.map(\.driver.measurements)
+            return direct.table.pairs[address]?.introduction?.name.map {
+                ($0, all.compactMap(\.sent).mostTelling, all.compactMap(\.received).mostTelling)
+            }
+        }
+    }
+
+    /// Only what this worker sends, so that none speaks for another.
+    fileprivate var directPaths: [DaemonReport.Path] {
+        self.directMeasurements.compactMap { name, sent, _ in sent.map { DaemonReport.Path(to: name, $0) } }
+    }
+
+    var paths: [PathRow] {
+        let own: String = self.links.settings.name
+        let toServers: [PathRow] = self.links.connections.flatMap { connection -> [PathRow] in
+            guard let session = connection.session, let server = connection.peer?.name else { return [] }
+            return PathRow.both(session.measurements, of: own, with: server)
+        }
+        return (toServers + self.directMeasurements.flatMap { PathRow.both(($1, $2), of: own, with: $0) }).ordered()
+    }
+}

@@ -1,0 +1,48 @@
+import AdminModel
+import Daemon
+import NodeNetwork
+import Support
+import TunnelTransport
+import TunnelWire
+
+/// Makes this server's own `DaemonReport`.
+struct ServerReporter: Sendable {
+    let directory: ClusterDirectory
+    let admission: Admission
+    let services: ServiceRegistry
+    let clusterSettings: Live<AppliedSettings>
+    let nodeDevice: NodeDevice?
+    let budget: MemoryBudget
+    let certificates: CertificateWatch
+    let loops: PerLoop<ServerLoop>
+
+    /// Those for which the status has no key of its own.
+    var machineFindings: [DaemonReport.Finding] {
+        let elections: String? = ServerStatus.warning(aboutElections: self.directory.recentElections)
+        return (elections.map { [DaemonReport.Finding("", $0)] } ?? [])
+            + MachineFindings.current(routes: self.nodeDevice?.rows ?? [], budget: self.budget, certificates: self.certificates)
+    }
+
+    func report() async -> DaemonReport {
+        var findings: [DaemonReport.Finding] = []
+        if let obstacle = self.admission.obstacle { findings.append(.init("", "accepts no clients: \(obstacle)")) }
+        if let problem = self.clusterSettings.current.problem { findings.append(.init("cluster settings", problem)) }
+        for service in self.services.snapshot {
+            for target in service.targets where target.hasFailed {
+                findings.append(
+                    .init("service \(service.settings.name)", "target \(target.address) is down: \(target.reason ?? "")"))
+            }
+        }
+        return DaemonReport(findings: findings + self.machineFindings, paths: await self.paths())
+    }
+
+    /// To the other servers. Each event loop has sessions of its own with them.
+    private func paths() async -> [DaemonReport.Path] {
+        let measured: [[(ServerName, PathMeasurement)]] = await self.loops.map { loop in
+            loop.relay.sessions.compactMap { name, driver in driver.measurements.sent.map { (name, $0) } }
+        }
+        return Dictionary(grouping: measured.joined(), by: \.0).compactMap { name, all in
+            all.map(\.1).mostTelling.map { DaemonReport.Path(to: name, $0) }
+        }
+    }
+}

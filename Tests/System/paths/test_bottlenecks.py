@@ -1,0 +1,81 @@
+"""What limits a path, as one command on a controller tells it."""
+
+import re
+
+import pytest
+from tunnelkit.commands import wait_for
+
+from .lines import join, path, sending, set_up
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("cc", "nft")]
+SMALL = "4096 65536 131072"
+DIRECTIONS = [("c1", "w1"), ("w1", "c1")]
+
+
+def verdict(world, source, target):
+    """The last column of the path's row, if it is current."""
+    found = re.search(rf"(?m)^{source} > {target}  .* now +(.*)$", world.must("c1", "ping", "w1", "-c", "1"))
+    return found and found[1]
+
+
+def wait_for_verdict(world, source, target, text):
+    def is_said():
+        assert verdict(world, source, target) == text
+        return True
+
+    wait_for(f"ping says that {source} > {target} is limited by {text}", is_said)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("line", "text"), [
+    ({"mbit": 10}, "the line's speed"),
+    ({"mbit": 20, "loss_percent": 2}, "packet loss on the line"),
+    ({"mbit": 100, "sysctls": {host: {"tcp_rmem": SMALL} for host in ("c1", "w1")}},
+     "the receive buffer of {target}; raise net.ipv4.tcp_rmem there"),
+    ({"mbit": 100, "sysctls": {host: {"tcp_wmem": SMALL} for host in ("c1", "w1")}},
+     "the send buffer of {source}; raise net.ipv4.tcp_wmem there"),
+], ids=["slow", "lossy", "tcp_rmem", "tcp_wmem"])
+def test_lines_are_told_apart(world, line, text):
+    set_up(world, round_trip_ms=60, **line)
+    join(world)
+    for source, target in DIRECTIONS:
+        with sending(world, source, target):
+            wait_for_verdict(world, source, target, text.format(source=source, target=target))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("line", "rate", "allowed"), [
+    ({"mbit": 100, "round_trip_ms": 40}, 250_000, {None}),
+    ({}, 250_000, {None}),
+    ({}, None, {None, "cpu"}),
+], ids=["long line", "lan", "full lan"])
+def test_a_healthy_path_is_not_blamed(world, line, rate, allowed):
+    set_up(world, **line)
+    join(world)
+    seen = {}
+
+    def note():
+        for source, target in DIRECTIONS:
+            if row := path(world, "c1", source, target):
+                seen[source, row["measured_at"]] = row.get("limited_by")
+        return len(seen) >= 16
+
+    with sending(world, "c1", "w1", bytes_per_second=rate):
+        wait_for("both directions have been measured eight times", note)
+    assert set(seen.values()) <= allowed
+
+
+def test_a_bandwidth_limit_shows_on_both_machines_and_in_the_metrics(world):
+    set_up(world)
+    world["c1"].configure("limits: {bandwidth_per_client: 512KiB}")
+    join(world)
+    assert "No link was busy" in world.must("c1", "ping", "w1", "-c", "1")
+    for source, target in DIRECTIONS:
+        with sending(world, source, target):
+            wait_for_verdict(world, source, target, "the bandwidth limit, server.limits.bandwidth_per_client")
+            series = f'gotunnel_path_limited{{by="bandwidth_limit",from="{source}",to="{target}"}}'
+            for name in "c1", "w1":
+                wait_for(f"{name} has {series}", lambda name=name, series=series: world[name].admin.counter(series) == 1)
+    (probe,) = world["w1"].ctl("ping", "-c", "1")
+    assert [(hop["from"], hop["to"], hop["limited_by"]) for hop in probe["hops"]] == [
+        (*direction, "bandwidth_limit") for direction in DIRECTIONS]
