@@ -1,7 +1,9 @@
 // Reads the admin API. docs/admin-api.md describes the types; only the keys that the page shows are listed here.
 
 /**
- * @typedef {{name: string, addr: string, state: string, rtt_seconds: ?number, version: ?string, reason: ?string}} Peer
+ * @typedef {{subject?: string, message: string}} Finding
+ * @typedef {{name: string, addr: string, state: string, rtt_seconds: ?number, version: ?string, reason: ?string,
+ *   build?: string, findings?: Finding[]}} Peer
  * @typedef {{addr: string, healthy: boolean, reason: ?string}} Target
  * @typedef {{name: string, protocol?: string, healthy: boolean, targets: Target[]}} Service
  * @typedef {{server: ?string, addr: string, state: string, rtt_seconds: ?number, since: string, reason: ?string}} Link
@@ -14,12 +16,13 @@
  * @property {string} [reason]
  * @property {number} streams
  * @property {{linked: number, waiting: number, resumes: number, bytes_in: number, bytes_out: number}} sessions
- * @property {{uptime_seconds: number, resident_bytes: number, memory_bytes: number, memory_budget_bytes: number}} process
+ * @property {{uptime_seconds: number, resident_bytes: number, memory_bytes: number, memory_budget_bytes: number,
+ *   build?: string}} process
  *
  * @typedef {CommonStatus & {kind: "server", role: string, leader: ?string, term: number, voters: string[], engine?: string,
  *   engine_warning?: string, etcd_endpoint?: string, waiting?: string, clients: number, peers: Peer[], services: Service[],
  *   workers: {online: number, offline: number}, servers?: string[], lost_votes?: string[], settings_problem?: string,
- *   policy_differences?: {server: string, keys: string[]}[]}} ServerStatus
+ *   policy_differences?: {server: string, keys: string[]}[], findings?: Finding[]}} ServerStatus
  * @typedef {CommonStatus & {kind: "client", links: Link[], forwards: Forward[], backup?: string,
  *   problems?: string[]}} ClientStatus
  * @typedef {ServerStatus | ClientStatus} Status
@@ -27,10 +30,13 @@
  * @typedef {{server: string, linked: boolean, streams?: number, rtt_seconds?: number}} WorkerLink
  * @typedef {{name: string, state: string, enrolled: boolean, last_seen: ?string, version: ?string, addr: ?string,
  *   bytes_in: number, bytes_out: number, links: WorkerLink[], node?: {addresses: string[], pod_cidrs: string[]},
- *   node_address?: string}} Worker
+ *   node_address?: string, build?: string, findings?: Finding[]}} Worker
  * @typedef {{client: string, name: string, port: ?number, bind?: string, protocol?: string, healthy: boolean,
  *   servers: string[], reason?: string}} Exposure
- * @typedef {{destination: string, kind: string, via: ?string, state: string, reason?: string}} Route
+ * @typedef {{destination: string, kind: string, via: ?string, state: string, reason?: string, address?: string,
+ *   choice?: string}} Route
+ * @typedef {{from: string, to: string, rtt_seconds: number, loss_ratio?: number, bytes_per_second: number,
+ *   limited_by?: string, reason?: string, measured_at: string}} Path
  * @typedef {{client: string, id: number, kind: string, target: string, source: ?string, state: string, since: string,
  *   protocol?: string, bytes_in: number, bytes_out: number}} Stream
  * @typedef {{time: string, level: string, message: string, fields: Record<string, string>}} LogEvent

@@ -3,17 +3,19 @@
 import { getList } from "./api.js";
 import { element, muted, section, state } from "./dom.js";
 import { count } from "./format.js";
-import { lastSeen, link, worker } from "./lists.js";
+import { describeFinding, lastSeen, link, worker } from "./lists.js";
 
 /**
  * @typedef {import("./api.js").Status} Status
  * @typedef {import("./api.js").ServerStatus} ServerStatus
  * @typedef {{tone: string, title: string, detail: import("./dom.js").Content[]}} Item
  * @typedef {{offline: import("./api.js").Page<import("./api.js").Worker>,
- *   unhealthy: import("./api.js").Page<import("./api.js").Exposure>}} FleetProblems
+ *   reporting: import("./api.js").Page<import("./api.js").Worker>,
+ *   unhealthy: import("./api.js").Page<import("./api.js").Exposure>,
+ *   slow: import("./api.js").Page<import("./api.js").Path>}} FleetProblems
  */
 
-const filters = { worker: "state=offline", exposure: "healthy=false" };
+export const filters = { offline: "state=offline", reporting: "findings=true", unhealthy: "healthy=false", slow: "limited=true" };
 /** How many rows of a list are named. */
 const limit = 3;
 
@@ -25,8 +27,11 @@ const limit = 3;
 export async function loadFleetProblems({ kind }) {
   const none = { rows: [], total: 0 };
   return {
-    offline: kind === "server" ? await getList("workers", { filter: filters.worker, offset: 0, limit }) : none,
-    unhealthy: await getList("exposures", { filter: filters.exposure, offset: 0, limit }),
+    offline: kind === "server" ? await getList("workers", { filter: filters.offline, offset: 0, limit }) : none,
+    reporting: kind === "server" ? await getList("workers", { filter: filters.reporting, offset: 0, limit }) : none,
+    unhealthy: await getList("exposures", { filter: filters.unhealthy, offset: 0, limit }),
+    // gotunnelctl may serve this page for a daemon that is too old to have the list.
+    slow: await getList("paths", { filter: filters.slow, offset: 0, limit: 2 * limit }).catch(() => none),
   };
 }
 
@@ -90,6 +95,10 @@ function serverItems(status) {
     ...failing.map(({ name, healthy, targets }) => item(
       healthy ? "warn" : "bad", `Service ${name} ${healthy ? "has lost a target" : "is down"}`,
       targets.filter((target) => !target.healthy).map(({ addr, reason }) => `${addr}: ${reason || "down"}`).join(", "))),
+    ...[status, ...status.peers].flatMap(({ name, findings = [] }) => {
+      const lines = findings.map((finding) => element("div", {}, describeFinding(finding)));
+      return lines.length > 0 ? [item("warn", `Server ${name} reports a problem`, ...lines)] : [];
+    }),
   ];
 }
 
@@ -107,28 +116,34 @@ function clientItems({ links, forwards, problems = [] }) {
  * @param {Status} status
  * @param {FleetProblems} fleetProblems
  */
-function listItems(status, { offline, unhealthy }) {
+function listItems(status, { offline, reporting, unhealthy }) {
   const workers = offline.rows.map((row) => [worker(status, row.name), muted(row.last_seen ? `: seen ${lastSeen(row)}` : "")]);
   const exposures = unhealthy.rows.map(({ name, client, reason }) => {
     return [`${name} of `, worker(status, client), muted(reason ? `: ${reason}` : "")];
   });
+  const findings = reporting.rows.map(({ name, findings: all = [] }) => {
+    const rest = all.length > 1 ? ` (and ${all.length - 1} more)` : "";
+    return [worker(status, name), muted(": ", ...all.slice(0, 1).map(describeFinding), rest)];
+  });
   return [
-    ...listItem("warn", "worker", "offline", offline.total, workers),
-    ...listItem("bad", "exposure", "unhealthy", unhealthy.total, exposures),
+    ...listItem("warn", "worker", ["is offline", "are offline"], filters.offline, offline.total, workers),
+    ...listItem("warn", "worker", ["reports a problem", "report problems"], filters.reporting, reporting.total, findings),
+    ...listItem("bad", "exposure", ["is unhealthy", "are unhealthy"], filters.unhealthy, unhealthy.total, exposures),
   ];
 }
 
 /**
  * @param {string} tone
  * @param {"worker" | "exposure"} noun
- * @param {string} adjective
+ * @param {[string, string]} predicate in the singular and the plural
+ * @param {string} filter selects them in their list
  * @param {number} total
  * @param {import("./dom.js").Content[][]} named the first of them
  */
-function listItem(tone, noun, adjective, total, named) {
+function listItem(tone, noun, [singular, plural], filter, total, named) {
   if (total === 0) return [];
-  const title = total === 1 ? `1 ${noun} is ${adjective}` : `${count(total)} ${noun}s are ${adjective}`;
+  const title = total === 1 ? `1 ${noun} ${singular}` : `${count(total)} ${noun}s ${plural}`;
   const lines = named.map((parts) => element("div", {}, ...parts));
   const rest = total > named.length ? `and ${count(total - named.length)} more. ` : "";
-  return [item(tone, title, ...lines, muted(rest), link(`${noun}s`, filters[noun], "List"))];
+  return [item(tone, title, ...lines, muted(rest), link(`${noun}s`, filter, "List"))];
 }

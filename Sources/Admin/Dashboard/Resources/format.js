@@ -53,3 +53,16 @@ export function roundTrip(seconds) {
 export function withProtocol(place, { protocol }) {
   return protocol ? `${place}/${protocol}` : place;
 }
+
+/** @param {number} bytesPerSecond */
+export function bitRate(bytesPerSecond) {
+  const kbit = bytesPerSecond / 125;
+  if (kbit < 1e3) return `${kbit.toFixed(0)} kbit/s`;
+  const value = kbit / (kbit < 1e6 ? 1e3 : 1e6);
+  return `${value.toFixed(value < 100 ? 1 : 0)} ${kbit < 1e6 ? "Mbit" : "Gbit"}/s`;
+}
+
+/** @param {number | undefined} ratio */
+export function percentage(ratio) {
+  return ratio === undefined ? "" : `${(ratio * 100).toFixed(ratio > 0 && ratio < 0.001 ? 2 : 1)} %`;
+}

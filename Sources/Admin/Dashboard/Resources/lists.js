@@ -1,7 +1,7 @@
 // The long lists: where each comes from, and its columns.
 
 import { element, muted, state } from "./dom.js";
-import { age, bytes, clock, withProtocol } from "./format.js";
+import { age, bitRate, bytes, clock, percentage, roundTrip, withProtocol } from "./format.js";
 
 /**
  * @template Row
@@ -54,9 +54,14 @@ export function lastSeen(row) {
   return row.state === "online" ? "now" : row.last_seen ? `${age(row.last_seen)} ago` : "no record";
 }
 
-/** @param {{version: ?string}} row */
+/** @param {{version: ?string, build?: string}} row */
 export function version(row) {
-  return (row.version || "").replace("gotunnel/", "");
+  return row.build || (row.version || "").replace("gotunnel/", "");
+}
+
+/** @param {import("./api.js").Finding} finding */
+export function describeFinding({ subject, message }) {
+  return subject ? `${subject}: ${message}` : message;
 }
 
 /** @type {List<import("./api.js").Worker>} */
@@ -117,7 +122,23 @@ export const routes = {
     { title: "State", isPlain: true, cell: (row) => badge(row.state) },
     { title: "Kind", cell: (row) => row.kind },
     { title: "Via", cell: (row) => row.via || "" },
-    reasonColumn,
+    { ...reasonColumn, cell: (row) => row.reason || (row.address ? `at ${row.address}: ${row.choice}` : "") },
+  ],
+};
+
+/** @type {List<import("./api.js").Path>} */
+export const paths = {
+  title: "Paths",
+  resource: "paths",
+  hint: "machine, or line, loss, buffer, cpu or bandwidth_limit",
+  scope: ({ kind }) => `The ${kind === "server" ? "cluster's" : "client's"} links that have been busy in the last ten minutes.`,
+  columns: () => [
+    { title: "Path", style: "name", isPlain: true, cell: (row) => `${row.from} > ${row.to}` },
+    { title: "Round trip", style: "number", cell: (row) => roundTrip(row.rtt_seconds) },
+    { title: "Loss", style: "number", cell: (row) => percentage(row.loss_ratio) },
+    { title: "Traffic", style: "number", cell: (row) => bitRate(row.bytes_per_second) },
+    { title: "Measured", cell: ({ measured_at: time }) => (Date.now() - Date.parse(time) < 5000 ? "now" : `${age(time)} ago`) },
+    { title: "Limited by", style: "text", cell: (row) => (row.reason ? state(row.reason, "warn") : muted("nothing")) },
   ],
 };
 
@@ -163,4 +184,4 @@ function details(fields) {
 }
 
 /** @type {Map<string, List<any>>} by their name in the page's address */
-export const lists = new Map(Object.entries({ workers, exposures, routes, streams, events }));
+export const lists = new Map(Object.entries({ workers, exposures, paths, routes, streams, events }));

@@ -94,7 +94,7 @@ function renderHeader({ name, kind, version, ready, process }) {
   document.title = `${name} · gotunnel`;
   patch(byId("name"), [new Text(name)]);
   patch(byId("identity"), [
-    badge(ready ? "ready" : "not ready"), muted(`${kind} ${version}, up ${duration(process.uptime_seconds)}`),
+    badge(ready ? "ready" : "not ready"), muted(`${kind} ${process.build || version}, up ${duration(process.uptime_seconds)}`),
   ]);
   const tabs = [["overview", "Overview"], ...offeredLists().map(([id, list]) => [id, list.title])];
   const current = view === "worker" ? "workers" : view;

@@ -1,9 +1,9 @@
 // The first view: what needs attention, the cluster, this process, and what has happened lately.
 
-import { attention, describePeer, expectedPeers } from "./attention.js";
+import { attention, describePeer, expectedPeers, filters } from "./attention.js";
 import { element, muted, section, state, table, tile } from "./dom.js";
 import { age, bytes, count, roundTrip, withProtocol } from "./format.js";
-import { badge, events, healthColumn, reasonColumn, version } from "./lists.js";
+import { badge, events, healthColumn, link, paths, reasonColumn, version } from "./lists.js";
 
 /**
  * @typedef {import("./api.js").Status} Status
@@ -20,15 +20,27 @@ export const notableEvents = { filter: "notice,warning,error,critical,resumed", 
  * @param {import("./attention.js").FleetProblems | string} fleetProblems or why it is not known
  */
 export function overview(status, history, recent, fleetProblems) {
-  const first = attention(status, fleetProblems);
+  const first = [attention(status, fleetProblems), ...slowPaths(status, fleetProblems)];
   const own = section([`This ${status.kind}`, muted("last minute")], charts(status, history));
   const log = section(
     ["Recent events", element("a", { href: "#events" }, "All events")], table(events.columns(status), recent, "No events."));
   if (status.kind === "client") {
-    return [first, section(["Links"], links(status)), own, section(["Forwards"], forwards(status)), log];
+    return [...first, section(["Links"], links(status)), own, section(["Forwards"], forwards(status)), log];
   }
   const cluster = status.role === "single" ? [] : [section(["Cluster"], clusterTiles(status), servers(status))];
-  return [first, ...cluster, own, section(["Services"], services(status)), log];
+  return [...first, ...cluster, own, section(["Services"], services(status)), log];
+}
+
+/**
+ * A transfer that fills its line is no fault, so these have a section of their own.
+ * @param {Status} status
+ * @param {import("./attention.js").FleetProblems | string} fleetProblems
+ */
+function slowPaths(status, fleetProblems) {
+  if (typeof fleetProblems === "string" || fleetProblems.slow.total === 0) return [];
+  const { rows, total } = fleetProblems.slow;
+  const heading = ["Paths at their limit", link("paths", filters.slow, `All ${count(total)}`)];
+  return [section(heading, table(paths.columns(status), rows, ""))];
 }
 
 /**
@@ -46,7 +58,10 @@ export function warnings(status) {
 /** @param {ServerStatus} status */
 function serverRows(status) {
   const { name, ready } = status;
-  const own = { name, addr: "", state: ready ? "alive" : "not ready", rtt_seconds: null, version: status.version, reason: null };
+  const own = {
+    name, addr: "", state: ready ? "alive" : "not ready", rtt_seconds: null, reason: null,
+    version: status.process.build || status.version,
+  };
   return [own, ...expectedPeers(status)].sort((left, right) => left.name.localeCompare(right.name));
 }
 

@@ -3,7 +3,7 @@
 import { getList } from "./api.js";
 import { element, muted, section, table, tile } from "./dom.js";
 import { bytes, clock, count, roundTrip } from "./format.js";
-import { badge, events, exposures, lastSeen, link, routes, streams, version } from "./lists.js";
+import { badge, describeFinding, events, exposures, lastSeen, link, paths, routes, streams, version } from "./lists.js";
 
 /** @typedef {import("./api.js").Worker} Worker */
 
@@ -17,17 +17,19 @@ export async function workerPage(status, name) {
   const query = { filter: `client=${name}`, offset: 0, limit };
   const row = /** @type {Worker[]} */ ((await getList("workers", query)).rows).find((found) => found.name === name);
   if (!row) return [element("p", { class: "panel empty" }, `No worker is called “${name}”.`)];
-  /** @type {(list: import("./lists.js").List<any>, title: string, emptyText: string) => Promise<Node>} */
-  const part = async (list, title, emptyText) => {
-    const { rows, total } = await getList(list.resource, query);
+  /** @type {(list: import("./lists.js").List<any>, title: string, emptyText: string, filter?: string) => Promise<Node>} */
+  const part = async (list, title, emptyText, filter = query.filter) => {
+    const { rows, total } = await getList(list.resource, { ...query, filter });
     const columns = list.columns(status).filter((column) => column.title !== "Worker");
-    const all = total > rows.length ? link(list.resource, query.filter, `All ${count(total)}`) : "";
+    const all = total > rows.length ? link(list.resource, filter, `All ${count(total)}`) : "";
     return section([title, all], table(columns, rows, emptyText));
   };
   return [
     section([`Worker ${name}`, muted(row.enrolled ? "enrolled" : "has a token or certificate from a file")], tiles(row)),
+    ...(row.findings ? [section(["Findings"], findings(row.findings))] : []),
     section(["Links"], links(row)),
-    ...(row.node_address ? [await part(routes, "Paths", `It reports no traffic with other workers to ${status.name}.`)] : []),
+    await part(paths, "Paths", "No link has been busy in the last ten minutes.", `from=${name},to=${name}`),
+    ...(row.node_address ? [await part(routes, "Routes to other workers", `It reports no traffic with other workers to ${status.name}.`)] : []),
     await part(exposures, "Exposures", row.links.length > 0 ? "No exposures." : "They are known while it is connected."),
     await part(streams, `Streams on ${status.name}`, "No streams."),
     await part(events, `Recent events on ${status.name}`, "No events."),
@@ -53,4 +55,9 @@ function links(row) {
     { title: "Round trip", style: "number", cell: (entry) => (entry.linked ? roundTrip(entry.rtt_seconds) : "") },
     { title: "Streams", style: "number", cell: (entry) => (entry.streams === undefined ? "" : count(entry.streams)) },
   ], row.links, "No links.");
+}
+
+/** @param {import("./api.js").Finding[]} rows */
+function findings(rows) {
+  return table([{ title: "What it reports", style: "text", isPlain: true, cell: describeFinding }], rows, "");
 }
