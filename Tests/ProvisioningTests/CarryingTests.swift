@@ -36,13 +36,14 @@ import Testing
 
     @Test(arguments: [
         ("22", "ssh", "127.0.0.1:22"), ("8080", "port-8080", "127.0.0.1:8080"), ("[::1]:443", "https", "[::1]:443"),
+        (" :22\n", "ssh", "127.0.0.1:22"), ("http://localhost:3000/", "port-3000", "localhost:3000"),
     ])
     func aTargetGetsAName(text: String, name: String, target: String) throws {
         let request = try ExposureRequest(target: text)
         #expect(request.name == name && "\(request.target)" == target)
     }
 
-    @Test(arguments: ["", "0", "65536", "ssh", "a b:1", "unix:relative", "unix:/run/a.sock", "22\n"])
+    @Test(arguments: ["", "0", "65536", "ssh", "a b:1", "unix:relative", "unix:/run/a.sock", "2\n2", "unix:/a\nb"])
     func aBadTargetIsAUsageError(text: String) {
         #expect(#expect(throws: SetupError.self) { try ExposureRequest(target: text) }?.kind == .usage)
     }

@@ -115,6 +115,8 @@ import Testing
         ("2001:db8::1", "[fd00::1]", "[2001:db8::1]:17000 [fd00::1]:17000 [::]:17000"),
         ("wss://gw.example.org/t", nil, "wss://gw.example.org/t gw.example.org:17000 0.0.0.0:17000"),
         ("wss://gw.example.org:8443", "10.0.0.11", "wss://gw.example.org:8443/ 10.0.0.11:17000 0.0.0.0:17000"),
+        (" https://C1.example.org:17001/ ", nil, "c1.example.org:17001 c1.example.org:17001 0.0.0.0:17001"),
+        ("fd00::1:22", "fd00::2:17001", "[fd00::1:22]:17000 [fd00::2]:17001 [::]:17001"),
     ])
     func addressDefaults(advertise: String, peer: String?, expected: String) throws {
         let addresses = try ControllerAddresses(.init(advertise: [advertise], peer: peer))

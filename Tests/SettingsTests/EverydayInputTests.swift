@@ -66,12 +66,10 @@ import Testing
     @Test(arguments: [
         InvalidLine("server_addr: \"a:1,b:2\"", "write server_addrs: [\"a:1\", \"b:2\"]"),
         InvalidLine("server_addrs: a:1, b:2", "write server_addrs: [\"a:1\", \"b:2\"]"),
-        InvalidLine("server_addr: \"::1\"", "write server_addr: \"[::1]:17000\""),
-        InvalidLine("server_addr: \"fd00::7:17001\"", "write server_addr: \"[fd00::7]:17001\""),
+        InvalidLine("server_addr: \"a, b\"", "write server_addrs: [\"a\", \"b\"]"),
         InvalidLine("server_addrs: [[::1]:17000]", "put an IPv6 address in quotes: [\"[::1]:17000\"]"),
         InvalidLine("server_addrs: [${SERVER}]", "put a value with a variable in quotes, as in \"${NAME}\""),
-        InvalidLine("dial_timeout: 45 seconds", "write dial_timeout: 45s"),
-        InvalidLine("dial_timeout: 2min", "write dial_timeout: 2m"),
+        InvalidLine("dial_timeout: 2M", "write dial_timeout: 2m"),
         InvalidLine("replay_buffer: 2Gi", "write replay_buffer: 1GiB"),
         InvalidLine("low_latency: No", "write low_latency: false"),
         InvalidLine("local_ports: 8080", "write local_ports: [8080]"),
@@ -128,7 +126,8 @@ import Testing
         InvalidLine(
             "name: ${A",
             "server.name: ${ does not start a valid variable; write ${NAME} or ${NAME:-default}, or $${ for the text ${"),
-        InvalidLine("addr: ${HOST}", "server.addr: \"a\": it has no port (from \"${HOST}\"); write addr: \"a:17000\""),
+        InvalidLine(
+            "admin: {addr: \"${HOST}\"}", "server.admin.addr: \"a\": it has no port (from \"${HOST}\"); write addr: \"a:17080\""),
     ])
     func variablesThatCannotBeExpanded(_ invalid: InvalidLine) {
         let lines = problems(Self.serverHead + "  \(invalid.yaml)\n", in: configEnvironment(["EMPTY": "", "HOST": "a"]))

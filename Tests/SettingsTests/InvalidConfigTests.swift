@@ -30,7 +30,8 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "heartbeat_timeout: 1d",
             "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 1h"),
         InvalidLine(
-            "dial_timeout: 5", "3: client.dial_timeout: expected a duration from 10ms to 5m, found 5; write dial_timeout: 5s"),
+            "dial_timeout: 500",
+            "3: client.dial_timeout: expected a duration from 10ms to 5m, found 500; write dial_timeout: 5m"),
         InvalidLine(
             "{heartbeat_interval: 4s, heartbeat_timeout: 4s}",
             "3: client.heartbeat_timeout: it must be longer than heartbeat_interval, 4s; write heartbeat_timeout: 16s"),
@@ -76,15 +77,15 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "forwards: [{listen: [], service: a}]",
             "3: client.forwards[0].listen: a forward needs an address to listen on; write listen: \"127.0.0.1:6443\""),
         InvalidLine(
-            "forwards: [{listen: 6443, service: a}]",
-            "3: client.forwards[0].listen: \"6443\": it has no port; write listen: \"127.0.0.1:6443\""),
+            "forwards: [{listen: localhost, service: a}]",
+            "3: client.forwards[0].listen: \"localhost\": it has no port; write listen: \"localhost:6443\""),
         InvalidLine(
             "forwards: [{listen: \"127.0.0.1:6443\", service: a}, {listen: [\"127.0.0.2:6443\", \"0.0.0.0:6443\"], service: b}]",
             "3: client.forwards[1].listen[1]: the address 0.0.0.0:6443 is already used by client.forwards[0].listen on line 3; give each listener its own address or port"
         ),
         InvalidLine(
             "exposures: [{name: a, target: \"127.0.0.1\"}]",
-            "3: client.exposures[0].target: \"127.0.0.1\": it has no port; write target: \"127.0.0.1:10250\""),
+            "3: client.exposures[0].target: \"127.0.0.1\": it has no port; write target: \"127.0.0.1:PORT\""),
         InvalidLine(
             "exposures: [{name: a, target: \"::1:22\"}]",
             "3: client.exposures[0].target: \"::1:22\": an IPv6 address needs brackets, and a port after them; write \"[::1]:22\" if 22 is the port, else \"[::1:22]:10250\""
@@ -93,8 +94,8 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "exposures: [{name: a, target: \"https://10.0.0.1:17000/x\"}]",
             "3: client.exposures[0].target: \"https://10.0.0.1:17000/x\": it is a URL; write target: \"10.0.0.1:17000\""),
         InvalidLine(
-            "exposures: [{name: a, target: \"https://controller\"}]",
-            "3: client.exposures[0].target: \"https://controller\": it is a URL; write target: \"127.0.0.1:10250\""),
+            "exposures: [{name: a, target: \"udp://controller\"}]",
+            "3: client.exposures[0].target: \"udp://controller\": it is a URL; write target: \"127.0.0.1:10250\""),
         InvalidLine(
             "exposures: [{name: a, target: \"h:70000\"}]",
             "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; correct the port"
@@ -122,8 +123,8 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "mirror_allow: [\"10.0.0.1/8\"]",
             "3: client.mirror_allow[0]: \"10.0.0.1/8\" has bits set after the first 8; write \"10.0.0.0/8\""),
         InvalidLine(
-            "mirror_allow: [\"10.0.0.1\"]",
-            "3: client.mirror_allow[0]: expected a CIDR range, found \"10.0.0.1\"; write \"10.0.0.1/32\""),
+            "mirror_allow: [lan]",
+            "3: client.mirror_allow[0]: expected a CIDR range, found \"lan\"; write \"10.244.0.0/16\""),
         InvalidLine(
             "mirror_addresses: true",
             "3: client.mirror_addresses: this key was replaced by interception; remove it and write kubernetes: {}"),
@@ -164,7 +165,7 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
     }
 
     private static let server: [InvalidLine] = [
-        InvalidLine("addr: 17000", "3: server.addr: \"17000\": it has no port; write addr: \"0.0.0.0:17000\""),
+        InvalidLine("advertise: [17001]", "3: server.advertise[0]: \"17001\": it has no host; write \"203.0.113.11:17001\""),
         InvalidLine("addrs: \"a:1\"", "3: server.addrs: unknown key; did you mean addr?"),
         InvalidLine("server_addr: \"a:1\"", "3: server.server_addr: unknown key; write it under client:"),
         InvalidLine(
@@ -364,17 +365,17 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
               services:
                 apiserver: {targets: ["127.0.0.1"]}
             client:
-              server_addr: nowhere
+              server_addr: 17000
               local_ports: [0]
             """
         #expect(
             problems(text) == [
                 "config.yaml:3: server.adr: unknown key; did you mean addr?",
                 "config.yaml:4: server.drain_timeout: expected a duration from 0s to 24h, found \"never\"; write drain_timeout: 30s",
-                "config.yaml:6: server.services.apiserver.targets[0]: \"127.0.0.1\": it has no port; write \"127.0.0.1:6443\"",
+                "config.yaml:6: server.services.apiserver.targets[0]: \"127.0.0.1\": it has no port; write \"127.0.0.1:PORT\"",
                 "config.yaml:7: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token new "
                     + "generates one) or set $GOTUNNEL_TOKEN",
-                "config.yaml:8: client.server_addr: \"nowhere\": it has no port; write server_addr: \"nowhere:17000\"",
+                "config.yaml:8: client.server_addr: \"17000\": it has no host; write server_addr: \"203.0.113.11:17000\"",
                 "config.yaml:9: client.local_ports[0]: expected a whole number from 1 to 65535, found 0; write 22",
             ])
     }

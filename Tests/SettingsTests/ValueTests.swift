@@ -10,17 +10,22 @@ import Testing
         ("0s", .zero),
         ("0", .zero), ("1m30s", .seconds(90)), ("1.5s", .milliseconds(1_500)), ("0.1s", .milliseconds(100)),
         (".5h", .seconds(1_800)), ("1h0m0s", .seconds(3_600)), ("2500us", .microseconds(2_500)),
+        ("1.5h", .seconds(5_400)), ("2d", .seconds(172_800)), ("90 s", .seconds(90)), ("5min", .seconds(300)),
+        (" 30S ", .seconds(30)), ("1H30M", .seconds(5_400)), ("1 hour 30 Minutes", .seconds(5_400)), ("1w", .seconds(604_800)),
+        ("1y", .seconds(31_536_000)),
     ])
     func reads(_ text: String, _ value: Duration) {
         #expect(DurationText.parse(text) == value)
     }
 
-    @Test func aBareNumberIsSecondsOnlyWhereTheOriginalHadTheKey() {
+    @Test func aBareNumberIsSecondsOnlyOnRequest() {
         #expect(DurationText.parse("30") == nil)
         #expect(DurationText.parse("30", bareSeconds: true) == .seconds(30))
     }
 
-    @Test(arguments: ["", "s", "-1s", "1.5.0s", ".s", "1 s", "1d", "1S", "1h30", "9999999999s", "\u{661}s", "1ms "])
+    @Test(arguments: [
+        "", "s", "-1s", "1.5.0s", ".s", "1M", "1M 2h", "1 month", "1,5h", "1 000s", "1h30", "9999999999s", "\u{661}s",
+    ])
     func refuses(_ text: String) {
         #expect(DurationText.parse(text) == nil)
     }

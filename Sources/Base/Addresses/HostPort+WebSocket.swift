@@ -12,6 +12,16 @@ extension HostPort {
 
     package static func isWebSocketURL(_ text: String) -> Bool { text.lowercased().hasPrefix(Self.webSocketScheme) }
 
+    /// The WebSocket front that a URL of another scheme may mean. Nil for `https://HOST:17000`, which can only be the server:
+    /// a front has a path, or a port such as 443 or 8443.
+    package static func front(resembling text: String) -> HostPort? {
+        let scheme: String = text.prefix { $0 != ":" }.lowercased()
+        guard ["ws", "https"].contains(scheme), let url = Self.server("wss" + text.drop(while: { $0 != ":" })),
+            let path = url.webSocketPath
+        else { return nil }
+        return scheme == "ws" || path != "/" || url.port % 1_000 == Self.webSocketPort ? url : nil
+    }
+
     /// `host:port`; of a URL, without the default port.
     package var authority: String {
         let host = if case .address(let address) = host, address.isIPv6 { "[\(address)]" } else { "\(host)" }
@@ -30,7 +40,7 @@ extension HostPort {
                 ParseError(message: "its path has a space, a # or a byte that is not ASCII", hint: "percent-encode it"))
         }
         let hasPort = authority.contains(":") && !authority.hasSuffix("]")
-        return parse(hasPort ? "\(authority)" : "\(authority):\(webSocketPort)", allowingAnyHost: false).flatMap { address in
+        return parse(hasPort ? "\(authority)" : "\(authority):\(webSocketPort)").flatMap { address in
             var address = address
             address.webSocketPath = path.hasPrefix("/") ? "\(path)" : "/\(path)"
             guard address.description.utf8.count <= longestURL else {

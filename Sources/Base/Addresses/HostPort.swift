@@ -61,7 +61,7 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
 
     /// The address of a text such as `10.0.0.1:17000`, or nil; `parse` gives the reason.
     package init?(_ text: String) {
-        guard case .success(let value) = Self.parse(text, allowingAnyHost: false) else { return nil }
+        guard case .success(let value) = Self.parse(text) else { return nil }
         self = value
     }
 
@@ -85,9 +85,9 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
         package var hint: String?
     }
 
-    /// Parses, with a reason for what fails. `allowingAnyHost` takes `:17000` as every IPv4 address, as the original did.
+    /// Parses, with a reason for what fails.
     /// - Parameter usualPort: for advice on a text without a port.
-    package static func parse(_ text: String, allowingAnyHost: Bool, usualPort: Int = 17_000) -> Result<HostPort, ParseError> {
+    static func parse(_ text: String, usualPort: Int = 17_000) -> Result<HostPort, ParseError> {
         if let scheme = text.firstRange(of: "://") { return .failure(parseError(ofURL: text[scheme.upperBound...])) }
         guard let colon = text.lastIndex(of: ":") else { return .failure(ParseError(message: "it has no port")) }
         let portText = text[text.index(after: colon)...]
@@ -99,9 +99,6 @@ package struct HostPort: Sendable, Hashable, CustomStringConvertible {
         }
         guard let port, (1...65_535).contains(port) else {
             return .failure(ParseError(message: "its port is not a number from 1 to 65535", hint: "correct the port"))
-        }
-        if hostText.isEmpty, allowingAnyHost {
-            return make(.address(.any), port)
         }
         if isBracketed {
             // IPv4 too, so that "[${NODE_IP}]:22" is valid for both families.

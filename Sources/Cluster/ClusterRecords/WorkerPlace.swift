@@ -18,15 +18,15 @@ package struct WorkerPlace: Equatable, Sendable {
     /// - Parameter dial: its port is optional.
     package init(parsingDial dial: String?, nodeIP: String?) throws(EnrolmentError) {
         if let dial {
-            let port: Int = ClientSettings.defaultPort
-            self.dial = Host(dial).flatMap { HostPort(host: $0, port: port) } ?? HostPort("\(dial):\(port)") ?? HostPort(dial)
+            let form = AddressForm(.remote, defaultPort: ClientSettings.defaultPort, prefersWholeIPv6: true)
+            self.dial = try? form.parse(dial).get()
             guard let address = self.dial, address.address.map({ $0.isRoutable || $0.isLoopback }) ?? true else {
                 throw EnrolmentError(
                     .invalid, "--dial \"\(WireText.clean(dial, limit: 80))\" is not a worker's address; use HOST or HOST:PORT")
             }
         }
         guard let nodeIP else { return }
-        guard let address = IPAddress(nodeIP), !address.isIPv6, address.isRoutable else {
+        guard let address = IPAddress(typed: nodeIP), !address.isIPv6, address.isRoutable else {
             throw EnrolmentError(
                 .invalid,
                 "--node-ip \"\(WireText.clean(nodeIP, limit: 80))\" is not a Node's IPv4 address; see kubectl get nodes -o wide")

@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import ArgumentParser
 import Support
@@ -119,7 +120,8 @@ struct OpenTest: AsyncParsableCommand {
     var target: String
 
     func run() async throws {
-        report(try await connection.client.openTest(target: target))
+        let address: HostPort? = try? AddressForm(.remote).parse(target).get()
+        report(try await connection.client.openTest(target: address?.description ?? target))
     }
 }
 

@@ -20,7 +20,9 @@ struct DashboardCommand: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
 
-    @Option(help: ArgumentHelp("The port on 127.0.0.1; by default a free one.", valueName: "port"))
+    @Option(
+        help: ArgumentHelp("The port on 127.0.0.1; by default a free one.", valueName: "port"),
+        transform: OptionValue.loopbackPort)
     var port: UInt16?
 
     func run() async throws {

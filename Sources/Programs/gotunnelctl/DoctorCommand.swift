@@ -22,8 +22,8 @@ struct DoctorCommand: AsyncParsableCommand {
         completion: .file(extensions: ["yaml", "yml"]))
     var config: String?
 
-    @Option(help: ArgumentHelp("How long to wait for each lookup, connection and answer.", valueName: "seconds"))
-    var timeout = 5.0
+    @Option(help: ArgumentHelp("How long to wait for each lookup, connection and answer.", valueName: "duration"))
+    var timeout: String = "5s"
 
     @Flag(help: "On a controller with the node network, try every Node instead of at most 20.")
     var nodes = false
@@ -31,8 +31,10 @@ struct DoctorCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.")
     var json = false
 
-    func validate() throws {
-        guard (0.1...600).contains(timeout) else { throw ValidationError("--timeout must be between 0.1 and 600 seconds.") }
+    func validate() throws { _ = try parsedTimeout() }
+
+    private func parsedTimeout() throws -> Duration {
+        try OptionValue.seconds(timeout, of: "--timeout", atMost: 600, example: "5s")
     }
 
     /// A terminal gets one line that is overwritten, and a log about ten.
@@ -51,7 +53,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let files = try ConfigSource.locate(config).map {
                 ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0))
             }
-            report = await Examination.report(on: files, timeout: .seconds(timeout), nodes: scope)
+            report = await Examination.report(on: files, timeout: try parsedTimeout(), nodes: scope)
         } catch let error as SettingsError {
             report = Examination.report(on: error)
         }

@@ -28,6 +28,7 @@ struct Failure: Error {
         case let error as EnrolmentError: self.init(error.description, exitCode: error.exitCode)
         case let error as SetupError: self.init(error.description, exitCode: error.kind.rawValue)
         case let error as SettingsError: self.init(places: error)
+        case let error as OptionError: self.init(error.description, exitCode: 64)
         case let error as SecretError: self.init(error.description, exitCode: 78)
         case let error as TokenError: self.init(error.description, exitCode: 78)
         case let error as IdentityProblem: self.init(error.description, exitCode: Self.exitCode(error.kind))

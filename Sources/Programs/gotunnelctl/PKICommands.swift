@@ -1,6 +1,8 @@
+import Addresses
 import ArgumentParser
 import Foundation
 import Identity
+import Settings
 import Support
 
 extension CertificateRole: ExpressibleByArgument {}
@@ -53,16 +55,19 @@ struct PKI: AsyncParsableCommand {
             help: ArgumentHelp("An additional host name or IP address for the certificate; repeatable.", valueName: "host"))
         var hosts: [String] = []
 
-        @Option(help: ArgumentHelp("How long it is valid.", valueName: "days"))
-        var days = CertificateAuthority.issuedDays
+        @Option(help: ArgumentHelp("How long it is valid, such as 90 or 2y.", valueName: "days"))
+        var days: String = "\(CertificateAuthority.issuedDays)"
 
-        func validate() throws {
-            guard (1...3653).contains(days) else { throw ValidationError("--days must be between 1 and 3653.") }
+        func validate() throws { _ = try parsedDays() }
+
+        private func parsedDays() throws -> Int {
+            try OptionValue.validated(days, of: "--days", by: .days(1...3_653, example: "90"))
         }
 
         func run() throws {
+            let hosts: [String] = hosts.map { IPAddress(typed: $0)?.description ?? $0.withoutSurroundingSpace.lowercased() }
             let issued = try PKIDirectory(directory)
-                .issue(role: role, name: name.lowercased(), hostNames: hosts, at: Date(), validDays: days)
+                .issue(role: role, name: name.lowercased(), hostNames: hosts, at: Date(), validDays: parsedDays())
             Console.write("\(PrintableText.clean(issued.certificate))\n\(PrintableText.clean(issued.key))\n")
             // A certificate expires with its CA, which may be sooner than requested.
             Console.remark("valid until \(issued.expires.formatted(.iso8601))")

@@ -9,7 +9,7 @@ struct Status: AsyncParsableCommand {
         abstract: "Show readiness, links, services and clients.",
         usage: """
             gotunnelctl status [--socket <path>] [--json]
-                               [--watch] [--interval <seconds>]
+                               [--watch] [--interval <duration>]
             """)
 
     @OptionGroup var connection: Connection
@@ -18,13 +18,13 @@ struct Status: AsyncParsableCommand {
     @Flag(help: "Refresh until interrupted.")
     var watch = false
 
-    @Option(help: ArgumentHelp("Seconds between refreshes with --watch.", valueName: "seconds"))
-    var interval = 2.0
+    @Option(help: ArgumentHelp("The time between refreshes with --watch.", valueName: "duration"))
+    var interval: String = "2s"
 
-    func validate() throws {
-        guard interval.isFinite, (0.1...86_400).contains(interval) else {
-            throw ValidationError("--interval must be between 0.1 and 86400 seconds.")
-        }
+    func validate() throws { _ = try parsedInterval() }
+
+    private func parsedInterval() throws -> Duration {
+        try OptionValue.seconds(interval, of: "--interval", atMost: 86_400, example: "2s")
     }
 
     func run() async throws {
@@ -36,7 +36,7 @@ struct Status: AsyncParsableCommand {
                 // Keep watching across a restart.
                 Console.write(clear + error.description + "\n")
             }
-            try await Task.sleep(for: .seconds(interval))
+            try await Task.sleep(for: parsedInterval())
         }
     }
 

@@ -24,7 +24,7 @@ extension Integration {
                 "3: server.services.apiserver.targets: a service needs a target; write targets: [\"127.0.0.1:6443\"]"),
             .init(
                 "services: {a: {targets: [\"127.0.0.1\"]}}",
-                "3: server.services.a.targets[0]: \"127.0.0.1\": it has no port; write \"127.0.0.1:6443\""),
+                "3: server.services.a.targets[0]: \"127.0.0.1\": it has no port; write \"127.0.0.1:PORT\""),
             .init(
                 "services: {a: {targets: [\"a:1\", \"a:1\"]}}",
                 "3: server.services.a.targets[1]: the target a:1 is already used by server.services.a.targets[0] on line 3; remove one of the two"
@@ -124,8 +124,8 @@ extension Integration {
                 "forwards: [{listen: \"127.0.0.1:6443\"}]",
                 "3: client.forwards[0].service: a forward needs a service; write service: apiserver"),
             .init(
-                "forwards: [{listen: 6443, service: a}]",
-                "3: client.forwards[0].listen: \"6443\": it has no port; write listen: \"127.0.0.1:6443\""),
+                "forwards: [{listen: localhost, service: a}]",
+                "3: client.forwards[0].listen: \"localhost\": it has no port; write listen: \"localhost:6443\""),
             .init(
                 "forwards: [{listen: [\"127.0.0.1:6443\", \"0.0.0.0:6443\"], service: b}]",
                 "3: client.forwards[0].listen[1]: the address 0.0.0.0:6443 is already used by client.forwards[0].listen[0] on line 3; give each listener its own address or port"

@@ -56,7 +56,10 @@ struct ClientDecoder {
 
     private func decodeServers(into settings: inout ClientSettings) {
         settings.isDialled = section.value("passive", .boolean) ?? false
-        settings.listen = section.value("listen", .listenAddress("\(settings.listen)")) ?? settings.listen
+        settings.listen =
+            section.value(
+                "listen", .address("\(settings.listen)", AddressForm(.listener, defaultPort: ClientSettings.defaultPort)))
+            ?? settings.listen
         let key: String? = ["server_addr", "server_addrs"].first(where: section.has)
         if !settings.isDialled || key != nil { settings.servers = servers() }
         if settings.isDialled, let key {
@@ -126,13 +129,13 @@ struct ClientDecoder {
     private func forwards() -> [(settings: ForwardSettings, listen: [Found<HostPort>])] {
         let example = "{listen: \"127.0.0.1:6443\", service: apiserver}"
         return (section.sections("forwards", example: example) ?? []).map { entry in
-            let listen = entry.oneOrMore("listen", .listenAddress("127.0.0.1:6443"), most: 64)
+            let listen = entry.oneOrMore("listen", .address("127.0.0.1:6443", AddressForm(.localListener)), most: 64)
             if !entry.has("listen") || listen?.isEmpty == true && !entry.hasItems("listen") {
                 report.problem(
                     entry.line(of: "listen"), entry.keyPath("listen"), "a forward needs an address to listen on",
                     "write listen: \"127.0.0.1:6443\"")
             }
-            let service = entry.value("service", .label)
+            let service = entry.value("service", .label.with(example: "apiserver"))
             if !entry.has("service") {
                 report.problem(entry.line, entry.keyPath("service"), "a forward needs a service", "write service: apiserver")
             }
@@ -199,7 +202,7 @@ struct ClientDecoder {
     /// A duration that the original gotunnel took in whole seconds, where 0 meant unset.
     private func duration(_ key: String, _ bounds: ClosedRange<Duration>, example: String) -> Found<Duration>? {
         if section.isOriginal(.client), section.text(key) == "0" { return nil }
-        return section.found(key, .duration(bounds, example: example, bareSeconds: true))
+        return section.found(key, .duration(bounds, example: example))
     }
 
     private func decodeBounds(into settings: inout ClientSettings) {
@@ -219,7 +222,7 @@ struct ClientDecoder {
 
 extension Rule where Value == IPAddress {
     fileprivate static let sourceAddress = Rule("one IP address of this machine", example: "\"192.0.2.7\"") { (text: String) in
-        IPAddress(text).map(\.unmapped).flatMap { $0.isAny ? nil : $0 }
+        IPAddress(typed: text).map(\.unmapped).flatMap { $0.isAny ? nil : $0 }
     }
 }
 

@@ -13,8 +13,9 @@ struct ClusterDecoder {
 
     /// - Parameter address: `server.addr`.
     func decode(listening address: HostPort) -> ClusterSettings {
-        let advertise = section.value("advertise", .address("10.0.0.11:17000"))
-        let peers = section.list("peers", .address("10.0.0.11:17000"), most: Bounds.servers) ?? []
+        let peer = Rule<HostPort>.address("10.0.0.11:\(address.port)", .ownCluster(listeningAt: address))
+        let advertise = section.value("advertise", peer)
+        let peers = section.list("peers", peer, most: Bounds.servers) ?? []
         if !section.has("peers") {
             report.problem(
                 section.line, section.keyPath("peers"), "a cluster needs its voters, the same list on all servers",

@@ -35,7 +35,9 @@ enum Bounds {
 extension Section {
     /// `name`, else the host's name.
     func processName(_ context: DecodingContext) -> String {
-        if let name = value("name", .processName) { return name }
+        if let name = value("name", .processName.with(example: context.role == .server ? "controller-1" : "worker-1")) {
+            return name
+        }
         if has("name") { return "unnamed" }
         if let name = Names.processName(context.configEnvironment.hostName) { return name }
         report.problem(
@@ -78,8 +80,10 @@ extension Section {
     func adminSettings(_ context: DecodingContext) -> (settings: AdminSettings, address: Found<HostPort>?) {
         var settings = AdminSettings(socket: context.configEnvironment.adminSocket(for: context.role))
         guard let admin = section("admin") else { return (settings, nil) }
-        settings.socket = admin.value("socket", .socketPath) ?? settings.socket
-        let address = admin.found("addr", .listenAddress(context.role == .server ? "127.0.0.1:17080" : "127.0.0.1:17081"))
+        settings.socket =
+            admin.value("socket", .socketPath.with(example: "/run/gotunnel/\(context.role.rawValue).sock")) ?? settings.socket
+        let example: String = context.role == .server ? "127.0.0.1:17080" : "127.0.0.1:17081"
+        let address = admin.found("addr", .address(example, AddressForm(.localListener)))
         settings.address = address?.value
         let password = admin.secretSource("password", "password_file", context)
         settings.password = password?.value
@@ -139,7 +143,7 @@ extension Section {
     /// The keys of `tls` that restrict which of the CA's certificates are accepted.
     func certificateRules() -> CertificateRules {
         CertificateRules(
-            clusters: oneOrMore("cluster", .processName)?.map(\.value) ?? [],
+            clusters: oneOrMore("cluster", .processName.with(example: "production"))?.map(\.value) ?? [],
             deniedNames: list("deny_names", .pattern)?.map(\.value) ?? [],
             deniedSerials: list("deny_serials", .serial, most: 10_000)?.map(\.value) ?? [])
     }

@@ -1,3 +1,5 @@
+import Support
+
 /// Decodes `cluster.etcd`.
 struct EtcdDecoder {
     let section: Section
@@ -18,7 +20,8 @@ struct EtcdDecoder {
             certificate: section.file("certificate", "/etc/gotunnel/etcd.crt", context),
             key: section.file("key", "/etc/gotunnel/etcd.key", isPrivate: true, context),
             prefix: section.value("prefix", isSelected ? .etcdPrefix : .argument) ?? EtcdSettings.defaultPrefix,
-            user: section.value("user", .argument), password: section.secretSource("password", "password_file", context)?.value)
+            user: section.value("user", .argument.with(example: "gotunnel")),
+            password: section.secretSource("password", "password_file", context)?.value)
         if isSelected { validate(endpoints) }
         section.finish()
         return etcd
@@ -47,8 +50,13 @@ struct EtcdDecoder {
 }
 
 extension Rule where Value == String {
-    static let etcdEndpoint = Rule(
-        "a URL with a port and no path", example: "\"https://10.0.0.21:2379\"", reading: EtcdSettings.endpoint)
+    /// The scheme and the port are required: etcd serves either scheme on 2379, and a proxy before it uses the scheme's port.
+    package static let etcdEndpoint = Rule("a URL with a port and no path", example: "\"https://10.0.0.21:2379\"") { text, _ in
+        if let endpoint = EtcdSettings.endpoint(text) { return .success(endpoint) }
+        let url: String = (text.contains("://") ? "" : "https://") + text.trimming("/")
+        let meant: String? = EtcdSettings.endpoint(url) ?? EtcdSettings.endpoint(url + ":2379")
+        return .failure(Rejection(suggestion: PrintableText.looksLikeSecret(text) ? nil : meant.map { "\"\($0)\"" }))
+    }
 
     static let etcdPrefix = Rule("a prefix that ends with /", example: EtcdSettings.defaultPrefix) { text in
         EtcdSettings.isValid(prefix: text) ? text : nil

@@ -136,12 +136,13 @@ struct ExposureDecoder {
     private static let targets: Rule<[TargetAddress]> = {
         let one = Rule<TargetAddress>.target("127.0.0.1:10250")
         return Rule(one.expected, example: one.example) { text, quoted in
-            guard let colon = text.lastIndex(of: ":"), case let ports = String(text[colon...].dropFirst()), isRange(ports),
-                let host = HostPort("\(text[...colon])1")?.host
+            let prefix: Substring = text.lastIndex(of: ":").map { text[...$0] } ?? ""
+            guard case let ports = String(text.dropFirst(prefix.count)), isRange(ports),
+                let host = try? AddressForm(.target).parse("\(prefix)1").get().host
             else { return one.parse(text, quoted).map { [$0] }.mapError { .init($0) } }
             guard let range = PortRange(ports.filter { $0 != " " }) else {
                 let message = "\(PrintableText.quoted(text)): its ports are not an ascending range within 1 to 65535"
-                return .failure(.init(message: message, suggestion: "\"\(text[...colon])3000-3009\""))
+                return .failure(.init(message: message, suggestion: "\"\(prefix)3000-3009\""))
             }
             guard case let count = range.last - range.first + 1, count <= Bounds.exposures else {
                 let message = "\(PrintableText.quoted(text)): a client can expose at most \(Bounds.exposures) ports"

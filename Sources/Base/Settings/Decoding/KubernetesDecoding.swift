@@ -18,10 +18,10 @@ extension ServerDecoder {
 
     func egress(_ section: Section) -> (settings: EgressSettings, address: Found<HostPort>?) {
         var listeners = EgressSettings.Listeners()
-        listeners.socket = section.value("socket", .socketPath)
+        listeners.socket = section.value("socket", .socketPath.with(example: "/run/gotunnel/egress.sock"))
         listeners.allowUIDs =
             section.list("allow_uids", .number(0...4_294_967_294, example: "0"))?.map(\.value) ?? listeners.allowUIDs
-        let address = section.found("addr", .listenAddress("127.0.0.1:17090"))
+        let address = section.found("addr", .address("127.0.0.1:17090", AddressForm(.localListener)))
         listeners.address = address?.value
         listeners.tls = section.section("tls").flatMap { serverTLS($0) }
         listeners.clientNames = section.list("client_names", .certificateName)?.map(\.value) ?? []
@@ -58,7 +58,9 @@ extension ClientDecoder {
         var node = ClientKubernetesSettings()
         node.intercept = InterceptSettings(section)
         node.intercept.includesApiserver = section.value("intercept_apiserver", .boolean) ?? true
-        node.kubelet = section.value("kubelet", .address("127.0.0.1:10250")) ?? node.kubelet
+        node.kubelet =
+            section.value("kubelet", .address("\(node.kubelet)", AddressForm(.target, defaultPort: node.kubelet.port)))
+            ?? node.kubelet
         node.nodeNetwork = NodeNetworkSettings(section)
         node.allowsDirectLinks = section.value("direct_links", .boolean) ?? true
         node.networks = NetworkPreferences(section) ?? NetworkPreferences()
@@ -107,7 +109,7 @@ extension NodeNetworkSettings {
 }
 
 extension Rule where Value == CIDR {
-    fileprivate static let nodeCIDR = Rule(
+    package static let nodeCIDR = Rule(
         "an IPv4 range from /8 to /29", example: "\"198.19.0.0/16\"", reading: NodeNetworkSettings.cidr)
 }
 

@@ -34,7 +34,7 @@ package struct Rule<Value: Sendable>: Sendable {
     /// Completes "expected …".
     package let expected: String
     /// A value to write instead.
-    package let example: String
+    package private(set) var example: String
     /// Whether the text must not be shown.
     package var isSecret = false
     /// Reads a text; the flag tells whether it was quoted.
@@ -60,6 +60,13 @@ package struct Rule<Value: Sendable>: Sendable {
         rule.expansion = expansion
         return rule
     }
+
+    /// The same rule for a key that its usual example would not fit.
+    func with(example: String) -> Rule {
+        var rule = self
+        rule.example = example
+        return rule
+    }
 }
 
 // MARK: Numbers, durations, sizes
@@ -78,6 +85,14 @@ extension Rule where Value == Int {
     /// A TCP port.
     package static let port = number(1...65_535, example: "20022")
 
+    /// Whole days, as a number or as a duration.
+    package static func days(_ range: ClosedRange<Int>, example: String) -> Rule {
+        Rule("a whole number of days from \(range.lowerBound) to \(range.upperBound)", example: example) { (text: String) in
+            let days: Int? = Int(text) ?? DurationText.parse(text).flatMap { Int(exactly: $0 / .seconds(86_400)) }
+            return days.flatMap { range.contains($0) ? $0 : nil }
+        }
+    }
+
     /// A number of bytes.
     package static func size(_ range: ClosedRange<Int>, example: String) -> Rule {
         let bounds = "\(ByteSize.format(range.lowerBound)) to \(ByteSize.format(range.upperBound))"
@@ -93,13 +108,23 @@ extension Rule where Value == Int {
 }
 
 extension Rule where Value == Duration {
-    /// A duration; a bare number is seconds where the original gotunnel had the key.
-    package static func duration(_ range: ClosedRange<Duration>, example: String, bareSeconds: Bool = false) -> Rule {
+    /// - Parameter bareBelow: a number without a unit is seconds if it is below this, and otherwise refused as ambiguous.
+    package static func duration(_ range: ClosedRange<Duration>, example: String, bareBelow: Duration? = nil) -> Rule {
         let bounds = "\(DurationText.format(range.lowerBound)) to \(DurationText.format(range.upperBound))"
         return Rule("a duration from \(bounds)", example: example) { text, _ in
-            if let value = DurationText.parse(text, bareSeconds: bareSeconds), range.contains(value) { return .success(value) }
-            return .failure(
-                Rejection(suggestion: DurationText.intended(by: text).map { DurationText.format(range.nearest(to: $0)) }))
+            guard let value = DurationText.parse(text, bareSeconds: true) else {
+                let minutes: Duration? = DurationText.parse(text.lowercased())
+                return .failure(Rejection(suggestion: minutes.map { DurationText.format(range.nearest(to: $0)) }))
+            }
+            if let bareBelow, value >= bareBelow, DurationText.parse(text) == nil {
+                let readings: [String] = ["ms", "s", "m", "h", "d"].map { text + $0 }.filter {
+                    DurationText.parse($0).map(range.contains) == true
+                }
+                let hint: String? = readings.isEmpty ? nil : "write one of \(readings.joined(separator: ", "))"
+                return .failure(Rejection(message: "\(text) has no unit", hint: hint))
+            }
+            return range.contains(value)
+                ? .success(value) : .failure(Rejection(suggestion: DurationText.format(range.nearest(to: value))))
         }
     }
 }
@@ -204,28 +229,19 @@ extension Rule where Value == Secret {
 // MARK: Addresses
 
 extension Rule where Value == HostPort {
-    /// An address to dial.
     /// - Parameter listKey: the key to use instead for several.
-    package static func address(_ example: String, listKey: String? = nil) -> Rule {
-        rule(example, allowingAnyHost: false, listKey: listKey)
-    }
-
-    /// An address to listen on; `:17000` means every IPv4 address.
-    package static func listenAddress(_ example: String) -> Rule { rule(example, allowingAnyHost: true) }
-
-    private static func rule(_ example: String, allowingAnyHost: Bool, listKey: String? = nil) -> Rule {
+    static func address(_ example: String, _ form: AddressForm, listKey: String? = nil) -> Rule {
         Rule("host:port", example: "\"\(example)\"") { text, _ in
-            HostPort.parse(text, allowingAnyHost: allowingAnyHost, usualPort: HostPort(example)?.port ?? 17_000).mapError {
-                parseError in
+            form.parse(text, usualPort: HostPort(example)?.port ?? 17_000).mapError { parseError in
                 let shown = PrintableText.quoted(text)
                 // Hints repeat the text, so give none for what may be a secret.
                 guard !PrintableText.looksLikeSecret(text) else { return Rejection(message: "\(shown): \(parseError.message)") }
-                if let list = listed(text) {
+                if let list = listed(text, form) {
                     return Rejection(
                         message: "\(shown): these are several addresses",
                         hint: listKey.map { "write \($0): \(list)" } ?? "write one, or a list where the key takes one: \(list)")
                 }
-                let suggestion = parseError.suggestion ?? completed(text, from: example)
+                let suggestion = parseError.suggestion ?? completed(text, from: example, form)
                 return Rejection(
                     message: "\(shown): \(parseError.message)", suggestion: suggestion.map { "\"\($0)\"" }, hint: parseError.hint)
             }
@@ -233,22 +249,24 @@ extension Rule where Value == HostPort {
     }
 
     /// A few addresses with commas, semicolons or spaces between them, as a YAML list.
-    private static func listed(_ text: String) -> String? {
+    private static func listed(_ text: String, _ form: AddressForm) -> String? {
         let parts = text.split { ",; ".contains($0) }.map(String.init)
-        guard parts.count > 1, text.utf8.count <= 400, parts.allSatisfy({ HostPort($0) != nil }) else { return nil }
+        guard parts.count > 1, text.utf8.count <= 400, parts.allSatisfy({ (try? form.parse($0).get()) != nil }) else {
+            return nil
+        }
         return "[\(parts.map { "\"\($0)\"" }.joined(separator: ", "))]"
     }
 
-    /// A host without its port, or a port without its host, completed from the example.
-    private static func completed(_ text: String, from example: String) -> String? {
-        guard let example = HostPort(example), !text.contains(":") else { return nil }
-        if let port = Int(text) { return HostPort(host: example.host, port: port)?.description }
-        return Host(text).flatMap { HostPort(host: $0, port: example.port)?.description }
+    /// A host without its port, or a port without its host, completed from the example. A target may have any port.
+    private static func completed(_ text: String, from example: String, _ form: AddressForm) -> String? {
+        guard let example = HostPort(example), !text.dropFirst().contains(":") else { return nil }
+        if let port = Int(text.trimmingPrefix(":")) { return HostPort(host: example.host, port: port)?.description }
+        return Host(text).map { "\($0):\(form.use == .target ? "PORT" : "\(example.port)")" }
     }
 }
 
 extension Rule where Value == IPAddress {
-    package static let ipAddress = Rule("an IP address", example: "\"127.0.0.1\"", reading: { IPAddress($0) })
+    package static let ipAddress = Rule("an IP address", example: "\"127.0.0.1\"", reading: { IPAddress(typed: $0) })
 }
 
 extension Rule where Value == String {
@@ -259,13 +277,17 @@ extension Rule where Value == String {
 }
 
 extension Rule where Value == Host {
-    package static let host = Rule("a host name or an IP address", example: "\"10.1.0.5\"", reading: { Host($0) })
+    package static let host = Rule("a host name or an IP address", example: "\"10.1.0.5\"", reading: { Host(typed: $0) })
 }
 
 extension Rule where Value == CIDR {
     package static let cidr = Rule("a CIDR range", example: "\"10.244.0.0/16\"") { text, _ in
         if let cidr = CIDR(text) { return .success(cidr) }
-        if let address = IPAddress(text) { return .failure(Rejection(suggestion: "\"\(address)/\(address.bytes.count * 8)\"")) }
+        if let address = IPAddress(typed: text) {
+            guard address.bytes.last == 0 else { return .success(CIDR(address)) }
+            let message = "\(PrintableText.quoted(text)) may be a network or one address"
+            return .failure(Rejection(message: message, hint: "add the prefix length, which for one address is \(CIDR(address))"))
+        }
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         if parts.count == 2, let address = IPAddress(String(parts[0])), let length = Int(parts[1]),
             (0...address.bytes.count * 8).contains(length)

@@ -1,3 +1,4 @@
+import Addresses
 import Support
 
 /// Decodes the `server` section.
@@ -28,10 +29,12 @@ struct ServerDecoder {
             weakAllowed: settings.allowWeakToken, required: tls?.clientCA == nil)
         settings.tls = tls
         settings.tlsProvider = provider
-        let address = section.found("addr", .listenAddress("0.0.0.0:17000"))
+        let address = section.found(
+            "addr", .address("\(settings.address)", AddressForm(.listener, defaultPort: settings.address.port)))
         settings.address = address?.value ?? settings.address
         settings.log = section.logSettings()
-        let advertise = section.list("advertise", .serverAddress(), most: Bounds.advertised) ?? []
+        let advertise =
+            section.list("advertise", .serverAddress(.ownCluster(listeningAt: settings.address)), most: Bounds.advertised) ?? []
         report.duplicates(advertise, what: "the address", hint: "remove one of the two", same: ==)
         settings.advertise = advertise.map(\.value)
         settings.proxyProtocolFrom = section.list("proxy_protocol_from", .cidr)?.map(\.value) ?? []
@@ -132,8 +135,8 @@ struct ServerDecoder {
                 report.notice(entry.line(of: list), entry.keyPath(list), "it has no value, so it allows none; write \(list): []")
             }
             var policy = ClientPolicy(pattern: pattern)
-            policy.services = entry.list("services", .pattern)?.map(\.value)
-            policy.exposures = entry.list("exposures", .pattern)?.map(\.value)
+            policy.services = entry.list("services", .pattern.with(example: "apiserver"))?.map(\.value)
+            policy.exposures = entry.list("exposures", .pattern.with(example: "ssh"))?.map(\.value)
             policy.ports = entry.list("ports", .portRange)?.map(\.value)
             policy.routes = entry.list("routes", .cidr)?.map(\.value) ?? []
             policy.addresses = entry.list("addresses", .pattern)?.map(\.value) ?? []

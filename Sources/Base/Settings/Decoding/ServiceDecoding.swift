@@ -54,13 +54,16 @@ extension ServerDecoder {
     private func health(_ section: Section) -> HealthSettings {
         var health = HealthSettings(section.value("type", .word(HealthSettings.Kind.self, example: "https")) ?? .tcp)
         health.path = section.value("path", .httpPath) ?? health.path
+        // HAProxy counts this in milliseconds, and Kubernetes in seconds.
         health.interval =
-            section.value("interval", .duration(.milliseconds(100)...Duration.seconds(3_600), example: "2s")) ?? health.interval
+            section.value(
+                "interval", .duration(.milliseconds(100)...Duration.seconds(3_600), example: "2s", bareBelow: .seconds(100)))
+            ?? health.interval
         health.timeout =
             section.value("timeout", .duration(.milliseconds(10)...Duration.seconds(60), example: "1s")) ?? health.timeout
         if section.has("timeout") { health.slowAfter = nil }
         health.resetAfter =
-            section.value("reset_after", .duration(.zero...Duration.seconds(3_600), example: "10s", bareSeconds: true))
+            section.value("reset_after", .duration(.zero...Duration.seconds(3_600), example: "10s"))
             ?? health.resetAfter
         health.unhealthyAfter = section.value("unhealthy_after", .number(1...100, example: "2")) ?? health.unhealthyAfter
         health.insecure = section.value("insecure", .boolean) ?? health.insecure

@@ -3,8 +3,8 @@ import Support
 
 extension Rule where Value == TargetAddress {
     /// `host:port` or `unix:PATH`.
-    static func target(_ example: String) -> Rule {
-        let network = Rule<HostPort>.address(example)
+    package static func target(_ example: String) -> Rule {
+        let network = Rule<HostPort>.address(example, AddressForm(.target))
         return Rule(network.expected, example: network.example) { text, quoted in
             // `unix:8080` is a port of a host named unix.
             if let address = HostPort(text) { return .success(.network(address)) }

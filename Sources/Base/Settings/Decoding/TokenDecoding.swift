@@ -71,7 +71,7 @@ struct TokenDecoder {
         var ids: [String: Found<String>] = [:]
         var result: [TokenSettings] = []
         for entry in listed {
-            let id = entry.found("id", .label)
+            let id = entry.found("id", .label.with(example: "worker-1"))
             if !entry.has("id") {
                 report.problem(entry.line, entry.keyPath("id"), "each entry of tokens needs an id", "write id: worker-1")
             }

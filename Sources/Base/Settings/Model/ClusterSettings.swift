@@ -64,7 +64,7 @@ package struct EtcdSettings: Sendable, Equatable {
 
     /// Nil unless `text` is a URL with a port and no path.
     package static func endpoint(_ text: String) -> String? {
-        guard let scheme = ["https://", "http://"].first(where: text.hasPrefix) else { return nil }
+        guard let scheme = ["https://", "http://"].first(where: text.lowercased().hasPrefix) else { return nil }
         let authority = text.dropFirst(scheme.count).dropLast(text.hasSuffix("/") ? 1 : 0)
         return HostPort(String(authority)).map { "\(scheme)\($0)" }
     }

@@ -12,7 +12,8 @@ package enum ProxySettings: Sendable, Equatable {
 
     /// The value of `client.proxy` or `--proxy`.
     package init(_ text: String) throws(ProxyURL.ParseError) {
-        self = text == "none" || text.isEmpty ? .direct : .url(try ProxyURL(text))
+        let text: String = text.withoutSurroundingSpace
+        self = text.lowercased() == "none" || text.isEmpty ? .direct : .url(try ProxyURL(text))
     }
 
     package func policy(in configEnvironment: ConfigEnvironment) throws(SecretError) -> ProxyPolicy {

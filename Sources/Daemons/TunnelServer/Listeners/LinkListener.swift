@@ -46,7 +46,7 @@ final class LinkListener: Sendable {
 
     private func isTrustedFront(_ address: SocketAddress) -> Bool {
         let fronts = self.settings.current.proxyProtocolFrom
-        guard let ip = address.ipAddress.flatMap(IPAddress.init)?.unmapped else { return false }
+        guard let ip = address.ipAddress.flatMap(IPAddress.init(_:))?.unmapped else { return false }
         return fronts.contains { $0.contains(ip) }
     }
 

@@ -28,7 +28,9 @@ struct Connect: ParsableCommand {
     @Argument(help: "The name of one of its exposures.", completion: .exposures)
     var exposure: String
 
-    @Option(help: ArgumentHelp("Serve it on this port of 127.0.0.1, to all local users, until interrupted.", valueName: "port"))
+    @Option(
+        help: ArgumentHelp("Serve it on this port of 127.0.0.1, to all local users, until interrupted.", valueName: "port"),
+        transform: OptionValue.loopbackPort)
     var listen: UInt16?
 
     @OptionGroup var connection: Connection

@@ -1,7 +1,6 @@
 import ArgumentParser
 import Provisioning
 import Settings
-import Support
 
 /// The options of `gotunnelctl init` that choose the cluster's engine.
 struct EngineOptions: ParsableArguments {
@@ -59,12 +58,10 @@ struct EngineOptions: ParsableArguments {
         do { return try EtcdProfile(settings, in: .current(environment: [:])) } catch { throw SetupError(.usage, "\(error)") }
     }
 
-    private func endpoints() throws(SetupError) -> [String] {
+    private func endpoints() throws -> [String] {
         var endpoints: [String] = []
-        for text in etcdEndpoints?.split(separator: ",") ?? [] {
-            guard let endpoint = EtcdSettings.endpoint(String(text)) else {
-                throw SetupError(.usage, "--etcd-endpoints: \"\(PrintableText.clean(text))\" is not https://HOST:PORT")
-            }
+        for text in etcdEndpoints?.split(whereSeparator: { $0 == "," || $0 == " " }) ?? [] {
+            let endpoint: String = try Rule.etcdEndpoint.read(String(text), of: "--etcd-endpoints")
             if !endpoints.contains(endpoint) { endpoints.append(endpoint) }
         }
         guard !endpoints.isEmpty else { throw SetupError(.usage, "--engine etcd needs --etcd-endpoints https://HOST:2379,…") }

@@ -38,7 +38,7 @@ struct Invite: AsyncParsableCommand {
     @Flag(help: "Invite a controller. It gets the cluster secret and a vote.")
     var controller = false
 
-    @Option(help: ArgumentHelp("How long the invitation is valid.", valueName: "duration"))
+    @Option(help: ArgumentHelp("How long the invitation is valid, such as 30m or 2d.", valueName: "duration"))
     var ttl = "1h"
 
     @Option(help: ArgumentHelp("How many machines may join with it; more than one needs a pattern.", valueName: "count"))
@@ -94,12 +94,9 @@ struct Invite: AsyncParsableCommand {
         Console.write(command + "\n")
     }
 
+    /// A number needs its unit here, because seconds, minutes and hours are all plausible.
     private static func duration(_ text: String, of option: String) throws -> Duration {
-        guard let duration = DurationText.parse(text) else {
-            throw Failure(
-                "\(option) \"\(PrintableText.clean(text, limit: 80))\" is not a duration such as 30m or 24h", exitCode: 64)
-        }
-        return duration
+        try Rule.duration(.milliseconds(1) ... .seconds(365 * 86_400), example: "24h", bareBelow: .zero).read(text, of: option)
     }
 
     static func joinCommand(_ result: InviteResult) -> String {

@@ -4,7 +4,6 @@ import Enrolment
 import KubernetesSetup
 import Provisioning
 import Settings
-import Support
 
 /// The options of `init` and `join` that choose how a Kubernetes cluster uses the tunnel.
 struct NetworkOptions: ParsableArguments {
@@ -36,13 +35,7 @@ struct NetworkOptions: ParsableArguments {
     var isEmpty: Bool { nodeNetwork == nil && nodeCidr == nil && podNetwork == nil && egress == nil }
 
     func request() throws -> ModeRequest {
-        let range: CIDR? = nodeCidr.flatMap(NodeNetworkSettings.cidr)
-        if let nodeCidr, range == nil {
-            throw SetupError(
-                .usage,
-                "--node-cidr \"\(PrintableText.clean(nodeCidr, limit: 80))\" is not an IPv4 range from /8 to /29, "
-                    + "such as \(NodeNetworkSettings.defaultCIDR)")
-        }
+        let range: CIDR? = try nodeCidr.map { try Rule.nodeCIDR.read($0, of: "--node-cidr") }
         return ModeRequest(podNetwork: podNetwork, nodeNetwork: nodeNetwork, egress: egress, nodeCIDR: range)
     }
 }

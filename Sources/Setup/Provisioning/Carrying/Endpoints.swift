@@ -4,32 +4,36 @@ import Support
 
 /// What the operator names on the command line of `expose`, `forward` and `service`.
 package enum Endpoint {
-    /// `PORT`, which means one on 127.0.0.1, or `HOST:PORT`.
+    /// Where a forward listens: `PORT`, which means one on 127.0.0.1, or `HOST:PORT`.
     package static func address(_ text: String) throws(SetupError) -> HostPort {
-        guard let address = HostPort(UInt16(text) == nil ? text : "127.0.0.1:\(text)") else {
-            throw SetupError(.usage, "\(Self.quoted(text)) is neither a port from 1 to 65535 nor HOST:PORT")
+        do { return try AddressForm(.localListener).parse(text).get() } catch {
+            throw SetupError(
+                .usage, "cannot listen on \(PrintableText.quoted(text)): \(error.message); write a port or HOST:PORT")
         }
-        return address
     }
 
-    /// The same, or `unix:PATH`.
-    package static func target(_ text: String) throws(SetupError) -> TargetAddress {
-        if let address = try? Self.address(text) { return .network(address) }
-        guard text.hasPrefix("unix:/"), text.utf8.count - 5 <= UnixSocket.longestPath, PrintableText.clean(text) == text else {
-            throw SetupError(.usage, "\(Self.quoted(text)) is not a target; write a port, HOST:PORT or unix:/PATH")
+    /// `PORT`, `HOST:PORT` or `unix:PATH`.
+    package static func target(_ typed: String) throws(SetupError) -> TargetAddress {
+        let text: String = typed.withoutSurroundingSpace
+        if text.allSatisfy(\.isASCII), case .success(let target) = Rule.target("127.0.0.1:22").parse(text, false) {
+            return target
         }
-        return .unix(String(text.dropFirst(5)))
+        var reason: String = "the path of a socket must be absolute, and at most \(UnixSocket.longestPath) bytes of ASCII"
+        if !text.lowercased().hasPrefix("unix:"), case .failure(let error) = AddressForm(.target).parse(text) {
+            reason = error.message
+        }
+        throw SetupError(
+            .usage, "\(PrintableText.quoted(text)) is not a target: \(reason); write a port, HOST:PORT or unix:/PATH")
     }
 
     /// The name of an exposure or a service.
     package static func name(_ text: String) throws(SetupError) -> String {
         guard let name = Names.label(text) else {
-            throw SetupError(.usage, "\(Self.quoted(text)) is not a valid name; use up to 63 letters, digits and hyphens")
+            throw SetupError(
+                .usage, "\(PrintableText.quoted(text)) is not a valid name; use up to 63 letters, digits and hyphens")
         }
         return name
     }
-
-    private static func quoted(_ text: String) -> String { "\"\(PrintableText.clean(text, limit: 80))\"" }
 }
 
 /// The arguments of `gotunnelctl expose`.

@@ -33,7 +33,7 @@ package struct ControllerAddresses: Sendable, Equatable {
         }
 
         private static func parts(_ text: String) -> (host: Host, port: Int?)? {
-            Host(text).map { ($0, nil) } ?? HostPort(text).map { ($0.host, $0.port) }
+            Host(typed: text).map { ($0, nil) } ?? (try? AddressForm(.listener).parse(text).get()).map { ($0.host, $0.port) }
         }
     }
 
@@ -75,10 +75,10 @@ package struct ControllerAddresses: Sendable, Equatable {
         let fallback = direct.first?.description ?? "\(first.host)"
         // The advertised port may be a router's, which forwards it to that of --listen.
         let outerPort: Int = direct.first?.port ?? Self.defaultPort
-        let ownPort: Int = try Self.parse(listen ?? "0.0.0.0", option: "--listen", port: outerPort).port
+        let ownPort: Int = try Self.parse(listen ?? "0.0.0.0", option: "--listen", .listener, port: outerPort).port
         self.peer = try Self.reachable(peer ?? fallback, option: "--peer-address", port: ownPort)
         let usesIPv6 = (direct + [self.peer]).contains { IPAddress($0.host.description)?.isIPv6 == true }
-        self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", port: self.peer.port)
+        self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", .listener, port: self.peer.port)
     }
 
     /// Advertised addresses that may be mistyped. Each can be right, as behind NAT or with split DNS, so none is an error.
@@ -100,8 +100,14 @@ package struct ControllerAddresses: Sendable, Equatable {
     package static func == (left: Self, right: Self) -> Bool { left.options == right.options }
 
     /// An address at which workers dial a controller.
-    package static func dialled(_ text: String, option: String) throws(SetupError) -> HostPort {
-        guard text.contains("://") else { return try reachable(text, option: option, port: defaultPort) }
+    package static func dialled(_ typed: String, option: String) throws(SetupError) -> HostPort {
+        let text: String = typed.withoutSurroundingSpace
+        if let url = HostPort.front(resembling: text) {
+            throw SetupError(
+                .usage,
+                "\(option): a URL must start with wss://; write \(url) for a WebSocket front, or HOST:PORT for the server itself")
+        }
+        guard HostPort.isWebSocketURL(text) else { return try reachable(text, option: option, port: defaultPort) }
         guard let url = HostPort.server(text) else {
             throw SetupError(.usage, "\(option) takes a URL only as wss://HOST[:PORT][/PATH], of at most 253 bytes")
         }
@@ -111,24 +117,22 @@ package struct ControllerAddresses: Sendable, Equatable {
     /// Where a worker listens that the controllers dial at `dial`.
     /// - Parameter text: the value of `--listen`.
     package static func listening(_ text: String?, dialledAt dial: HostPort) throws(SetupError) -> HostPort {
-        try parse(text ?? (dial.address?.isIPv6 == true ? "::" : "0.0.0.0"), option: "--listen", port: dial.port)
+        try parse(text ?? (dial.address?.isIPv6 == true ? "::" : "0.0.0.0"), option: "--listen", .listener, port: dial.port)
     }
 
     private static func reachable(_ text: String, option: String, port: Int) throws(SetupError) -> HostPort {
-        let address = try parse(text, option: option, port: port)
+        let address = try parse(text, option: option, .remote, port: port)
         if IPAddress(address.host.description)?.isAny == true {
             throw SetupError(.usage, "\(option) \(text): other machines cannot dial that; use an address of this machine")
         }
         return address
     }
 
-    private static func parse(_ text: String, option: String, port: Int) throws(SetupError) -> HostPort {
-        let withPort = Host(text).flatMap { HostPort(host: $0, port: port) } ?? HostPort("\(text):\(port)")
-        guard let address = withPort ?? HostPort(text.hasPrefix(":") ? "0.0.0.0\(text)" : text) else {
+    private static func parse(_ text: String, option: String, _ use: AddressForm.Use, port: Int) throws(SetupError) -> HostPort {
+        do { return try AddressForm(use, defaultPort: port, prefersWholeIPv6: true).parse(text).get() } catch {
             throw SetupError(
                 .usage,
-                "\(option) \"\(PrintableText.clean(text, limit: 80))\" is not an address; use HOST, HOST:PORT or [IPV6]:PORT")
+                "\(option) \(PrintableText.quoted(text)) is not an address: \(error.message); use HOST, HOST:PORT or [IPV6]:PORT")
         }
-        return address
     }
 }
