@@ -193,7 +193,7 @@ let package = Package(
                 "TunnelWire", "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
-            "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL", "Yams"]),
+            "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL"]),
         library("Netlink", in: .kubernetes, ["Addresses", "CNetlink", "Settings"]),
         library(
             "NodeNetwork", in: .kubernetes,

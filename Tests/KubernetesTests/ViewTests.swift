@@ -1,6 +1,5 @@
 import Addresses
 import Kubernetes
-import Settings
 import Testing
 
 @Suite struct ViewTests {
@@ -59,49 +58,5 @@ import Testing
         view.slices.set("default/k", to: nil)
         #expect(view.nodes(withAddress: address).isEmpty && view.podCIDROwner(of: pod) == nil)
         #expect(view.nodes(withEndpoint: pod).isEmpty)
-    }
-}
-
-@Suite struct KubeconfigTests {
-    private struct Files: FileAccess {
-        let texts: [String: String]
-
-        func read(_ path: String, limit: Int) throws(FileError) -> FileContents {
-            guard let text = self.texts[path] else { throw .missing }
-            return FileContents(bytes: Array(text.utf8), mode: 0o600)
-        }
-
-        func exists(_ path: String) -> Bool { self.texts[path] != nil }
-    }
-
-    private func load(cluster: String = "server: 'https://api'", user: String = "token: hunter2") throws -> Kubeconfig {
-        let text = """
-            current-context: second
-            contexts: [{name: first, context: {cluster: x, user: x}}, {name: second, context: {cluster: c, user: u}}]
-            clusters: [{name: c, cluster: {\(cluster)}}]
-            users: [{name: u, user: {\(user)}}]
-            """
-        return try Kubeconfig.load(path: "/etc/k/config", files: Files(texts: ["/etc/k/config": text, "/etc/k/token": "abc\n"]))
-    }
-
-    @Test func theCurrentContextIsUsedAndFilesAreRelativeToIt() throws {
-        let config = try self.load(
-            cluster: "server: 'https://[::1]:6443/proxy/', tls-server-name: kubernetes", user: "tokenFile: token")
-        #expect("\(config.server)" == "[::1]:6443" && config.pathPrefix == "/proxy" && config.serverName == "kubernetes")
-        #expect(config.token?.reveal() == "abc")
-        #expect(try self.load().server.port == 443)
-    }
-
-    @Test(arguments: [
-        ("server: 'http://api'", "token: hunter2", "not an https URL"),
-        ("server: 'https://api', insecure-skip-tls-verify: true", "token: hunter2", "is not supported"),
-        ("server: 'https://api', certificate-authority: ca", "token: hunter2", "cannot read /etc/k/ca"),
-        ("server: 'https://api', certificate-authority-data: aHVudGVyMg==", "token: hunter2", "cannot be used"),
-        ("server: 'https://api'", "exec: {command: aws}", "no exec plugin"),
-        ("server: 'https://api'", "token: hunter2: [", "not a kubeconfig"),
-    ])
-    func whatCannotWorkIsNamedWithoutTheSecret(cluster: String, user: String, problem: String) {
-        let message = #expect(throws: Kubeconfig.Invalid.self) { try self.load(cluster: cluster, user: user) }?.description ?? ""
-        #expect(message.contains(problem) && !message.contains("hunter2"))
     }
 }

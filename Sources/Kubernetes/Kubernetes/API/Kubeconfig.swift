@@ -2,12 +2,13 @@ import Addresses
 import Foundation
 import Settings
 import Support
-import Yams
 
 /// The current context of a kubeconfig file, with the files that it names read.
 package struct Kubeconfig: Sendable, Equatable {
     package struct Invalid: Error, Equatable, CustomStringConvertible {
         package let description: String
+
+        init(_ problem: Problem) { self.description = problem.rendered }
     }
 
     package var server: HostPort
@@ -22,46 +23,66 @@ package struct Kubeconfig: Sendable, Equatable {
     var key: Secret?
     package var token: Secret?
 
-    private static let largestFile = 1 << 20
+    private static let largestFile: Int = 1 << 20
+    private static let exampleServer: String = "write server: https://127.0.0.1:6443"
 
     static func load(path: String, files: any FileAccess, isUsable: (Kubeconfig) -> Bool) throws(Invalid) -> Kubeconfig {
         let reader = Reader(path: path, files: files)
-        let text = Data(try reader.read(path: path))
-        // The parser's own message quotes the line, which may hold a key.
-        guard let document = try? YAMLDecoder().decode(Document.self, from: text) else {
-            throw reader.invalid("it is not a kubeconfig", "compare it with the output of kubectl config view")
+        let (cluster, user) = try Self.currentContext(of: reader.document())
+        let url: KubeconfigField = try cluster.field("server")
+        guard let text = try url.text() else { throw url.invalid("it is missing", Self.exampleServer) }
+        guard let (server, prefix) = Self.parse(url: text) else {
+            throw url.invalid("it is not an https URL", Self.exampleServer)
         }
-        let (cluster, user) = try reader.currentContext(of: document)
-        guard let (server, prefix) = cluster.server.flatMap(Self.parse(url:)) else {
-            throw reader.invalid("server is not an https URL", "write server: https://127.0.0.1:6443")
+        let insecure: KubeconfigField = try cluster.field("insecure-skip-tls-verify")
+        guard ["false", "no", "off"].contains(try insecure.text()?.lowercased() ?? "false") else {
+            throw insecure.invalid("it is not supported", "write certificate-authority and tls-server-name instead")
         }
-        guard cluster.skipsVerification != true else {
-            throw reader.invalid("insecure-skip-tls-verify is not supported", "write certificate-authority and tls-server-name")
+        let authority: Contents? = try reader.contents(of: "certificate-authority", in: cluster)
+        var config = Kubeconfig(
+            server: server, pathPrefix: prefix, serverName: try cluster.field("tls-server-name").text(),
+            authority: authority?.bytes)
+        if let authority, !isUsable(config) {
+            throw authority.field.invalid("the certificate cannot be used", "check that it is PEM, and complete")
         }
-        let token = try reader.contents(data: nil, file: user.tokenFile) ?? user.token.map { Array($0.utf8) }
-        let config = Kubeconfig(
-            server: server, pathPrefix: prefix, serverName: cluster.serverName,
-            authority: try reader.contents(data: cluster.authorityData, file: cluster.authority),
-            certificate: try reader.contents(data: user.certificateData, file: user.certificate),
-            key: try reader.contents(data: user.keyData, file: user.key).map(Self.secret), token: token.map(Self.secret))
+        let certificate: Contents? = try reader.contents(of: "client-certificate", in: user)
+        config.certificate = certificate?.bytes
+        config.key = try reader.contents(of: "client-key", in: user).map { Self.secret($0.bytes) }
+        let tokenFile: Contents? = try reader.file(namedBy: user.field("tokenFile"))
+        let token: String? = try user.field("token").text()
+        config.token = (tokenFile?.bytes ?? token.map { Array($0.utf8) }).map(Self.secret)
         guard config.token != nil || config.certificate != nil && config.key != nil else {
-            throw reader.invalid(
-                "its user has no usable credentials",
-                "give it a token, or a client certificate and key (no exec plugin)")
+            throw user.invalid(
+                "it has no usable credentials", "give it a token, or a client certificate and key (no exec plugin)")
         }
-        guard isUsable(config) else {
-            throw reader.invalid("its certificates or key cannot be used", "check that they are PEM and belong together")
+        if let certificate, !isUsable(config) {
+            throw certificate.field.invalid("it cannot be used with the key", "check that both are PEM and belong together")
         }
         return config
     }
 
     /// The server of the first cluster in a kubeconfig's text.
     static func firstServer(in text: String) -> HostPort? {
-        (try? YAMLDecoder().decode(Document.self, from: text))?.clusters?.first?.cluster?.server.flatMap(Self.parse(url:))?.0
+        let cluster = try? KubeconfigField.root(of: text, file: "").field("clusters").items().first?.field("cluster")
+        return (try? cluster?.field("server").text()).flatMap(Self.parse(url:))?.0
     }
 
-    private static func parse(url: String) -> (HostPort, pathPrefix: String)? {
-        guard url.hasPrefix("https://") else { return nil }
+    private static func currentContext(
+        of root: KubeconfigField
+    ) throws(Invalid) -> (cluster: KubeconfigField, user: KubeconfigField) {
+        let (name, contexts) = (try root.field("current-context"), try root.field("contexts"))
+        let items: [KubeconfigField] = try contexts.items()
+        let isImplied: Bool = try name.text() == nil && items.count == 1
+        let context: KubeconfigField = try (isImplied ? items[0] : name.entry(in: contexts)).field("context")
+        return (
+            try context.field("cluster").entry(in: root.field("clusters")).field("cluster"),
+            try context.field("user").entry(in: root.field("users")).field("user")
+        )
+    }
+
+    private static func parse(url typed: String) -> (HostPort, pathPrefix: String)? {
+        let url: String = typed.withoutSurroundingSpace
+        guard url.lowercased().hasPrefix("https://") else { return nil }
         let rest = url.dropFirst("https://".count)
         let authority = String(rest.prefix { $0 != "/" })
         let path = rest.dropFirst(authority.count)
@@ -71,100 +92,54 @@ package struct Kubeconfig: Sendable, Equatable {
     }
 
     private static func secret(_ bytes: [UInt8]) -> Secret {
-        Secret(String(decoding: bytes, as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines))
+        let text: String = TextEncoding.decode(bytes) ?? String(decoding: bytes, as: UTF8.self)
+        return Secret(text.trimmingCharacters(in: .whitespacesAndNewlines))
     }
+
+    /// With the key that holds or names them.
+    private typealias Contents = (bytes: [UInt8], field: KubeconfigField)
 
     private struct Reader {
         let path: String
         let files: any FileAccess
 
-        func invalid(_ problem: String, _ fix: String) -> Invalid { Invalid(description: "\(self.path): \(problem); \(fix)") }
-
-        func read(path: String) throws(Invalid) -> [UInt8] {
-            do { return try self.files.read(path, limit: Kubeconfig.largestFile).bytes } catch {
-                throw self.invalid("cannot read \(path): \(error)", "check the path and its permissions")
+        func document() throws(Invalid) -> KubeconfigField {
+            let bytes: [UInt8]
+            do { bytes = try self.files.read(self.path, limit: Kubeconfig.largestFile).bytes } catch {
+                throw Invalid(
+                    Problem(file: self.path, line: nil, key: nil, message: "cannot be read: \(error)", hint: error.hint))
             }
+            guard let text = TextEncoding.decode(bytes) else {
+                throw Invalid(Problem(file: self.path, line: nil, key: nil, message: "not UTF-8 text", hint: "save it as UTF-8"))
+            }
+            return try KubeconfigField.root(of: text, file: self.path)
         }
 
-        /// Inline data takes precedence over a file, whose path is relative to the kubeconfig's directory, as with kubectl.
-        func contents(data: String?, file: String?) throws(Invalid) -> [UInt8]? {
-            if let data, !data.isEmpty {
-                guard let bytes = Data(base64Encoded: data.filter { !$0.isWhitespace }) else {
-                    throw self.invalid("a *-data key is not valid base64", "regenerate the file")
+        /// `KEY-data` takes precedence over the file that `KEY` names, as with kubectl.
+        func contents(of key: String, in parent: KubeconfigField) throws(Invalid) -> Contents? {
+            let inline: KubeconfigField = try parent.field("\(key)-data")
+            guard let text = try inline.text() else { return try self.file(namedBy: parent.field(key)) }
+            guard text != "DATA+OMITTED" else {
+                throw inline.invalid("kubectl has left the value out", "save the output of kubectl config view --raw")
+            }
+            guard let bytes = Data(base64Encoded: text.filter { !$0.isWhitespace }) else {
+                throw inline.invalid("it is not valid base64", "copy the value again, or name a PEM file in \(key)")
+            }
+            return (Array(bytes), inline)
+        }
+
+        /// A path is relative to the kubeconfig's directory.
+        func file(namedBy field: KubeconfigField) throws(Invalid) -> Contents? {
+            guard let name = try field.text() else { return nil }
+            let directory: Substring = self.path.lastIndex(of: "/").map { self.path[...$0] } ?? ""
+            let path: String = name.hasPrefix("/") ? name : directory + name
+            do { return (try self.files.read(path, limit: Kubeconfig.largestFile).bytes, field) } catch {
+                // A key in PEM or base64 is longer than any usual path.
+                guard name.utf8.count <= 150 else {
+                    throw field.invalid("it holds data, not the path of a file", "put base64 under the key that ends in -data")
                 }
-                return Array(bytes)
+                throw field.invalid("cannot read \(PrintableText.clean(path)): \(error)", error.hint)
             }
-            guard let file, !file.isEmpty else { return nil }
-            let directory = self.path.lastIndex(of: "/").map { self.path[...$0] } ?? ""
-            return try self.read(path: file.hasPrefix("/") ? file : directory + file)
         }
-
-        func currentContext(of document: Document) throws(Invalid) -> (Cluster, User) {
-            let contexts = document.contexts ?? []
-            let name = document.currentContext.flatMap { $0.isEmpty ? nil : $0 } ?? (contexts.count == 1 ? contexts[0].name : nil)
-            guard let context = contexts.first(where: { $0.name == name })?.context,
-                let cluster = document.clusters?.first(where: { $0.name == context.cluster })?.cluster,
-                let user = document.users?.first(where: { $0.name == context.user })?.user
-            else { throw self.invalid("current-context names no cluster and user", "run kubectl config use-context on it") }
-            return (cluster, user)
-        }
-    }
-}
-
-private struct Document: Decodable {
-    struct Context: Decodable {
-        var cluster: String?
-        var user: String?
-    }
-
-    /// An item of any of the three lists.
-    struct Item: Decodable {
-        var name: String?
-        var cluster: Cluster?
-        var user: User?
-        var context: Context?
-    }
-
-    var currentContext: String?
-    var clusters: [Item]?
-    var users: [Item]?
-    var contexts: [Item]?
-
-    enum CodingKeys: String, CodingKey {
-        case clusters, users, contexts
-        case currentContext = "current-context"
-    }
-}
-
-private struct Cluster: Decodable {
-    var server: String?
-    var serverName: String?
-    var authority: String?
-    var authorityData: String?
-    var skipsVerification: Bool?
-
-    enum CodingKeys: String, CodingKey {
-        case server
-        case serverName = "tls-server-name"
-        case authority = "certificate-authority"
-        case authorityData = "certificate-authority-data"
-        case skipsVerification = "insecure-skip-tls-verify"
-    }
-}
-
-private struct User: Decodable {
-    var token: String?
-    var tokenFile: String?
-    var certificate: String?
-    var certificateData: String?
-    var key: String?
-    var keyData: String?
-
-    enum CodingKeys: String, CodingKey {
-        case token, tokenFile
-        case certificate = "client-certificate"
-        case certificateData = "client-certificate-data"
-        case key = "client-key"
-        case keyData = "client-key-data"
     }
 }

@@ -30,8 +30,12 @@ package struct ClusterAccess: Sendable {
     package static func apiserver(of file: String, for existing: Installation) async throws -> SetupRecord.Apiserver {
         let path = URL(filePath: file).absoluteURL.standardized.path
         if let earlier = existing.record?.apiserver, earlier.kubeconfig == path { return earlier }
-        guard FileManager.default.isReadableFile(atPath: path) else {
-            throw SetupError(.usage, "--kubeconfig \(path) cannot be read; name the kubeconfig of a cluster administrator")
+        do { _ = try SystemFiles().read(path, limit: 64 << 20) } catch {
+            throw SetupError(
+                .usage,
+                "--kubeconfig \(PrintableText.clean(path)) cannot be read: \(error); "
+                    + "name the kubeconfig of a cluster administrator"
+            )
         }
         let url = try await Kubectl.clusterField("server", in: path)
         guard let named = Self.address(in: url) else {

@@ -51,7 +51,15 @@ struct Kubectl: Sendable {
         let view = [
             "config", "view", "--kubeconfig=\(kubeconfig)", "--minify", "--output=jsonpath={.clusters[0].cluster.\(name)}",
         ]
-        return try await Subprocess.output(of: Self.program + view)
+        let result = try await Subprocess.run(Self.program + view)
+        guard result.succeeded else {
+            throw SetupError(
+                .unavailable,
+                "kubectl cannot read \(PrintableText.clean(kubeconfig)) (\(Self.reason(in: result))); "
+                    + "correct it, then repeat this command"
+            )
+        }
+        return result.output
     }
 
     func isReady() async -> Bool { (try? await self.run("get", "--raw=/readyz")) != nil }
