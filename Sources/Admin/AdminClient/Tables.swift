@@ -91,12 +91,6 @@ package enum Tables {
         return table
     }
 
-    package static func routes(_ rows: [RouteRow]) -> Table {
-        var table = Table([.init("DESTINATION"), .init("KIND"), .init("VIA"), .init("STATE"), .init("REASON")])
-        for row in rows { table.add([row.destination, row.kind.rawValue, row.via ?? "", row.state.rawValue, row.note ?? ""]) }
-        return table
-    }
-
     package static func events(_ rows: [EventRow]) -> Table {
         var table = Table([.init("TIME"), .init("LEVEL"), .init("EVENT"), .init("FIELDS")])
         for row in rows {

@@ -50,14 +50,26 @@ extension TableCommand {
 
     func fetch() async throws -> AdminClient.Answer { try await connection.client.list(Self.resource, selection.query) }
 
-    func run() async throws {
-        let (body, total) = try await fetch()
+    func run() async throws { try selection.print(try await fetch(), of: Self.resource, output) { [table(of: $0)] } }
+}
+
+extension Selection {
+    /// Prints the selected rows of a list, and on standard error how many there are in all.
+    func print<Row: Decodable>(
+        _ answer: AdminClient.Answer, of resource: String, _ output: Output, as tables: ([Row]) -> [Table]
+    ) throws {
+        let (body, total) = answer
         if output.json { return Console.write(body) }
         let rows: [Row] = try AdminClient.decode(body)
-        let subject = selection.filter.isEmpty ? Self.resource : "matching \(Self.resource)"
-        guard let total, rows.count < total else { return show(table(of: rows), empty: "no \(subject)") }
-        show(table(of: rows), empty: "none of \(total) \(subject) selected")
-        if !rows.isEmpty { Console.remark("\(selection.offset + 1) to \(selection.offset + rows.count) of \(total) \(subject)") }
+        let subject: String = filter.isEmpty ? resource : "matching \(resource)"
+        if !rows.isEmpty { Console.write(tables(rows).map { $0.render(width: Console.width) }.joined(separator: "\n")) }
+        if let total, rows.count < total {
+            Console.remark(
+                rows.isEmpty
+                    ? "none of \(total) \(subject) selected" : "\(offset + 1) to \(offset + rows.count) of \(total) \(subject)")
+        } else if rows.isEmpty {
+            Console.remark("no \(subject)")
+        }
     }
 }
 
@@ -115,17 +127,6 @@ struct Streams: TableCommand {
     @OptionGroup var selection: Selection
 
     func table(of rows: [StreamRow]) -> Table { Tables.streams(rows, now: .now()) }
-}
-
-struct Routes: TableCommand {
-    static let configuration = listing("List egress routes; on a client, intercepted addresses.")
-    static let resource = "routes"
-
-    @OptionGroup var connection: Connection
-    @OptionGroup var output: Output
-    @OptionGroup var selection: Selection
-
-    func table(of rows: [RouteRow]) -> Table { Tables.routes(rows) }
 }
 
 struct Events: TableCommand {

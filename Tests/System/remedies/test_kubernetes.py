@@ -127,7 +127,7 @@ def test_504_for_a_worker_that_is_dialled_directly(cluster):
     cluster.start_kubelet("w2")
     cluster.api.put(NODES, kubeapi.node("w2", "192.168.2.10"))
     cluster.wait_for_status("w2:10250", 504)
-    assert "direct" in cluster.run(cluster.c1, "routes", "--filter", "w2")
+    assert "no tunnel" in cluster.run(cluster.c1, "routes", "--filter", "w2")
     cluster.finding(cluster.c1, "fault kubelet w2", "its client needs the name w2, kubernetes: {}")
     cluster.make_w2_a_node()
     cluster.assert_healthy()

@@ -1,0 +1,74 @@
+import AdminModel
+
+/// The tables of `gotunnelctl routes`: what needs attention, the paths to and between workers, and all other destinations.
+package enum RouteTables {
+    /// Destinations that are reached in the same way.
+    private struct Line {
+        let first: RouteRow
+        var destinations: [String]
+    }
+
+    private struct Key: Hashable {
+        let owner: String
+        let via: String?
+        let state: RouteRow.State
+        let note: String?
+    }
+
+    /// Enough for a Node's name, and its address and podCIDR in both families.
+    private static let destinationsPerLine: Int = 5
+
+    /// Without the empty ones.
+    package static func of(_ rows: [RouteRow]) -> [Table] {
+        var attention = Table([.init("NEEDS ATTENTION"), .init("VIA"), .init("STATE"), .init("REASON")])
+        var paths = Table([.init("PATH"), .init("VIA"), .init("REASON")])
+        var others = Table([.init("DESTINATION"), .init("VIA")])
+        for line in self.lines(of: rows) {
+            let row: RouteRow = line.first
+            let cells: [String] = [line.destinations.joined(separator: ", "), self.via(of: row)]
+            if row.state == .ok, row.kind == .path, row.via != "listener" {
+                paths.add(cells + [row.note ?? ""])
+            } else if row.state == .ok, row.reason == nil {
+                others.add(cells)
+            } else {
+                attention.add(cells + [row.state.rawValue, row.reason ?? ""])
+            }
+        }
+        return [attention, paths, others].filter { !$0.isEmpty }
+    }
+
+    /// The API says `direct` both for a link between two workers and for what a server dials without a tunnel.
+    private static func via(of row: RouteRow) -> String {
+        switch row.via {
+        case "direct"?: row.kind == .path ? "direct link" : "no tunnel"
+        case "listener"?: "this worker's listener"
+        default: row.via ?? ""
+        }
+    }
+
+    private static func lines(of rows: [RouteRow]) -> [Line] {
+        var lines: [Line] = []
+        var latest: [Key: Int] = [:]
+        var node: String = ""
+        for row in rows {
+            // A Node's addresses and podCIDRs follow its name.
+            if row.kind == .node { node = row.destination }
+            var (owner, destination): (String, String) = ("", row.destination)
+            if row.kind == .path {
+                let ends: [Substring] = row.destination.split(separator: " > ", maxSplits: 1)
+                (owner, destination) = ("path \(ends.dropLast().joined())", String(ends.last ?? ""))
+            } else if [.node, .address, .pods].contains(row.kind), row.via == nil || row.via == "direct" {
+                owner = "node \(node)"
+            }
+            let key = Key(owner: owner, via: row.via, state: row.state, note: row.note)
+            if let index = latest[key], lines[index].destinations.contains(destination) { continue }
+            if let index = latest[key], lines[index].destinations.count < self.destinationsPerLine {
+                lines[index].destinations.append(destination)
+            } else {
+                latest[key] = lines.count
+                lines.append(Line(first: row, destinations: [row.destination]))
+            }
+        }
+        return lines
+    }
+}
