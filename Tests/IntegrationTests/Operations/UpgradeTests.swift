@@ -1,3 +1,5 @@
+import AdminModel
+import Support
 import TestKit
 import Testing
 
@@ -67,6 +69,29 @@ extension Integration {
                 #expect(try await stream.readText(1) == "a")
             }
             await echo.stop()
+        }
+
+        @Test func bothVersionsAreNamed() async throws {
+            try await TunnelPair.with { pair in
+                let text: String = try await pair.clientAdmin.ctl("upgrade").output
+                #expect(text.contains("\nversion: \(Version.current)"), "\(text)")
+                #expect(text.contains(" before, \(Version.current)"), "\(text)")
+            }
+        }
+
+        @Test func theResultIsAlsoJSON() async throws {
+            struct Summary: Decodable {
+                let previousVersion: String
+                let version: String
+                let handoff: HandoffStatus
+            }
+            try await TunnelPair.with { pair in
+                let output: String = try await pair.serverAdmin.ctl("upgrade", "--json").output
+                let summary: Summary = try AdminJSON.decode(from: Array(output.utf8))
+                #expect(summary.previousVersion.hasPrefix(Version.current))
+                #expect(summary.version == summary.previousVersion)
+                #expect(summary.handoff.lost == 0)
+            }
         }
 
         @Test func itsOwnPortIsNotTaken() async throws {
