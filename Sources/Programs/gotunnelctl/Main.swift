@@ -1,5 +1,6 @@
 import ArgumentParser
 import DaemonCommands
+import Provisioning
 
 #if canImport(Glibc)
 import Glibc
@@ -18,11 +19,17 @@ enum Main {
         }
     }
 
+    private static func parse(_ typed: [String]) throws -> any ParsableCommand {
+        var arguments: [String] = Connection.movingLeadingOptions(typed)
+        if arguments.first == "ssh" { arguments = ["ssh"] + SSHArguments.markingLeadingOptions(Array(arguments.dropFirst())) }
+        return try GotunnelCtl.parseAsRoot(arguments)
+    }
+
     private static func control() async {
         // Exit quietly when the reader closes the pipe (`gotunnelctl streams | head`).
         signal(SIGPIPE, SIG_DFL)
         do {
-            var command = try GotunnelCtl.parseAsRoot(Connection.movingLeadingOptions(Array(CommandLine.arguments.dropFirst())))
+            var command = try self.parse(Array(CommandLine.arguments.dropFirst()))
             if command is any MachineCommand { Console.outliveTerminal() }
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()

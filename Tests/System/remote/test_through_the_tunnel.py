@@ -37,6 +37,18 @@ def test_ssh_runs_as_the_user(fleet, way):
     assert ("join the group gotunnel" in result.stderr) == (way == [])
 
 
+@pytest.mark.needs("rsync")
+@pytest.mark.parametrize("shell", ["gotunnelctl ssh", "sudo gotunnelctl ssh -4 -o BatchMode=yes"])
+def test_rsync_takes_it_for_ssh(fleet, shell):
+    fleet.c1.path("/run/letter").write_text(shell)
+    fleet.c1.run(*AS_USER, "rsync", "-e", shell, "/run/letter", "ops@w1:")
+    assert fleet.type("cat letter") == shell
+
+
+def test_ssh_takes_the_user_from_before_the_host(fleet):
+    assert fleet.c1.run("gotunnelctl", "ssh", "-G", "-l", "ops", "--", "w1").count("user ops\n") == 1
+
+
 def test_ssh_under_sudo_finds_the_agent(fleet):
     script = "ssh-add -q; mv .ssh/id_ed25519 hidden; sudo gotunnelctl ssh ops@w1 -o BatchMode=yes hostname"
     try:

@@ -12,19 +12,23 @@ struct SSH: ParsableCommand {
         commandName: "ssh", abstract: "Log in to a worker with your own ssh and keys.",
         usage: """
             gotunnelctl ssh [--exposure <name>] [--socket <path>]
-                            [<user>@]<worker> [<arguments> ...]
+                            [<ssh options>] [<user>@]<worker> [<arguments> ...]
             """,
         discussion: """
             The worker needs gotunnelctl expose 22. Under sudo, ssh still runs as you. Without permission for the admin \
             socket, the command runs sudo itself. The exit code is that of ssh.
               gotunnelctl ssh w1
               gotunnelctl ssh admin@w1 -t sudo gotunnelctl status
+              rsync -e 'gotunnelctl ssh' FILE admin@w1:
             """)
 
     @Option(help: ArgumentHelp("The worker's exposure that leads to its SSH server.", valueName: "name"))
     var exposure: String = "ssh"
 
     @OptionGroup var connection: Connection
+
+    @Option(name: .customLong(SSHArguments.option), help: .private)
+    var leadingOptions: [String] = []
 
     @Argument(help: "The worker's name, optionally after USER@.", completion: .workers)
     var worker: String
@@ -37,7 +41,7 @@ struct SSH: ParsableCommand {
         guard !worker.hasPrefix("-"), let name = worker.split(separator: "@").last.flatMap({ Names.processName(String($0)) })
         else {
             throw Failure(
-                "\"\(PrintableText.clean(worker, limit: 80))\" is not [USER@]WORKER; ssh's options go after that", exitCode: 64)
+                "\"\(PrintableText.clean(worker, limit: 80))\" is not [USER@]WORKER; see gotunnelctl ssh --help", exitCode: 64)
         }
         let admin: AdminClient = connection.client
         let environment: [String: String] = ProcessInfo.processInfo.environment
@@ -61,7 +65,7 @@ struct SSH: ParsableCommand {
 
     private func command(proxy: [String], options: [String] = []) -> [String] {
         let line: String = proxy.map(\.shellWord).joined(separator: " ").replacing("%", with: "%%")
-        return ["ssh", "-o", "ProxyCommand=\(line)"] + options + [worker] + arguments
+        return ["ssh", "-o", "ProxyCommand=\(line)"] + options + leadingOptions + [worker] + arguments
     }
 
     /// ssh closes the file descriptors that it inherits, so its ProxyCommand fetches the connection from this process. That way
