@@ -22,7 +22,11 @@ enum Main {
     private static func parse(_ typed: [String]) throws -> any ParsableCommand {
         var arguments: [String] = Connection.movingLeadingOptions(typed)
         if arguments.first == "ssh" { arguments = ["ssh"] + SSHArguments.markingLeadingOptions(Array(arguments.dropFirst())) }
-        return try GotunnelCtl.parseAsRoot(arguments)
+        do { return try GotunnelCtl.parseAsRoot(arguments) } catch let error
+            where GotunnelCtl.exitCode(for: error) == .validationFailure
+        {
+            throw UnknownSubcommand.failure(in: arguments) ?? error
+        }
     }
 
     private static func control() async {

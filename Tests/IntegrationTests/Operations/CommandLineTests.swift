@@ -13,7 +13,8 @@ extension Integration {
             ["gotunnelctl", "pki"], ["gotunnelctl", "pki", "init"], ["gotunnelctl", "pki", "issue"], ["gotunnelctl", "config"],
             ["gotunnelctl", "config", "check"], ["gotunnelctl", "config", "example"], ["gotunnelctl", "config", "migrate"],
             ["gotunnelctl", "workers"], ["gotunnelctl", "expose"], ["gotunnelctl", "forward"], ["gotunnelctl", "connect"],
-            ["gotunnelctl", "ping"], ["gotunnelctl", "service", "add"], ["gotunnelctl", "service", "remove"],
+            ["gotunnelctl", "ping"], ["gotunnelctl", "routes"], ["gotunnelctl", "service", "add"],
+            ["gotunnelctl", "service", "remove"],
         ]
         private static let chaosCommands = [
             "run", "continuity", "cluster", "upgrade", "simulate", "apiserver", "load", "fleet", "traffic", "backend",
@@ -60,6 +61,45 @@ extension Integration {
             #expect(result.end == .exit(64), "\(result)")
             #expect(result.output.isEmpty)
             #expect(result.errors.contains("Error: ") && result.errors.contains("--help"), "\(result)")
+        }
+
+        @Test(arguments: [
+            ("stauts", #""stauts"; did you mean gotunnelctl status?"#),
+            ("--json Workers", #""Workers"; did you mean gotunnelctl workers?"#),
+            ("enrol list", #""enrol"; did you mean gotunnelctl enrolment?"#),
+            ("enrollment exprot f", #""exprot"; did you mean gotunnelctl enrollment export?"#),
+            ("rotate-secret", #""rotate-secret"; did you mean gotunnelctl cluster rotate-secret?"#),
+            ("service rm web", #""rm"; gotunnelctl service has list, add, remove"#),
+        ])
+        func aMistypedSubcommandGetsASuggestion(line: String, advice: String) async throws {
+            let result = try await Command.result(of: [Programs.ctl] + line.split(separator: " ").map(String.init))
+            #expect(result.end == .exit(64))
+            #expect(result.errorLines == ["gotunnelctl: unknown subcommand \(advice)"])
+        }
+
+        @Test(arguments: [
+            ("status --interval 2d", "--interval: expected a duration from 100ms to 24h, found \"2d\"; write --interval 24h"),
+            ("doctor --timeout soon", "--timeout: expected a duration from 100ms to 10m, found \"soon\"; write --timeout 5s"),
+            ("invite w1 --ttl 30", "--ttl: 30 has no unit; write one of 30ms, 30s, 30m, 30h, 30d"),
+            ("pki issue --dir d --role client --name w1 --days 36h", "found \"36h\"; write --days 90"),
+            ("connect w1 ssh --listen 0.0.0.0:8080", "expected a port of 127.0.0.1"),
+        ])
+        func aRejectedOptionIsExplained(line: String, reason: String) async throws {
+            let result = try await Command.result(of: [Programs.ctl] + line.split(separator: " ").map(String.init))
+            #expect(result.end == .exit(64))
+            #expect(result.errors.contains(reason), "\(result)")
+        }
+
+        @Test(arguments: [
+            "status --interval 500ms", "status --interval 1e1", "invite w1 --ttl 2d --ephemeral 5min",
+            "ssh -l ops -4 -- w1 true",
+        ])
+        func optionsAreTakenAsTyped(line: String) async throws {
+            try await TemporaryFolder.with { folder in
+                let command: [String] = [try Programs.ctl, "--socket", folder["none.sock"]]
+                let result = try await Command.result(of: command + line.split(separator: " ").map(String.init))
+                #expect(result.errors.contains(folder["none.sock"]), "expected it to get as far as the socket: \(result)")
+            }
         }
 
         @Test func ctlWithoutADaemonExits69() async throws {
