@@ -92,12 +92,6 @@ package enum Tables {
         return table
     }
 
-    package static func routes(_ rows: [RouteRow]) -> Table {
-        var table = Table([.init("DESTINATION"), .init("KIND"), .init("VIA"), .init("STATE"), .init("REASON")])
-        for row in rows { table.add([row.destination, row.kind.rawValue, row.via ?? "", row.state.rawValue, row.note ?? ""]) }
-        return table
-    }
-
     /// - Parameter now: for the age of measurements.
     package static func paths(_ rows: [PathRow], now: Timestamp) -> Table {
         var table = Table([

@@ -1,5 +1,6 @@
 import ArgumentParser
 import DaemonCommands
+import Provisioning
 
 #if canImport(Glibc)
 import Glibc
@@ -18,11 +19,21 @@ enum Main {
         }
     }
 
+    private static func parse(_ typed: [String]) throws -> any ParsableCommand {
+        var arguments: [String] = Connection.movingLeadingOptions(typed)
+        if arguments.first == "ssh" { arguments = ["ssh"] + SSHArguments.markingLeadingOptions(Array(arguments.dropFirst())) }
+        do { return try GotunnelCtl.parseAsRoot(arguments) } catch let error
+            where GotunnelCtl.exitCode(for: error) == .validationFailure
+        {
+            throw UnknownSubcommand.failure(in: arguments) ?? error
+        }
+    }
+
     private static func control() async {
         // Exit quietly when the reader closes the pipe (`gotunnelctl streams | head`).
         signal(SIGPIPE, SIG_DFL)
         do {
-            var command = try GotunnelCtl.parseAsRoot(Connection.movingLeadingOptions(Array(CommandLine.arguments.dropFirst())))
+            var command = try self.parse(Array(CommandLine.arguments.dropFirst()))
             if command is any MachineCommand { Console.outliveTerminal() }
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
