@@ -41,8 +41,8 @@ struct Upgrade: MachineCommand {
 
     private static func version(of status: DaemonStatus) -> String {
         switch status {
-        case .server(let server): server.version
-        case .client(let client): client.version
+        case .server(let server): server.process.build ?? server.version
+        case .client(let client): client.process.build ?? client.version
         }
     }
 

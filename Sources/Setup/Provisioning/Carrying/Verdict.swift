@@ -7,7 +7,7 @@ package enum Verdict: Equatable, Sendable {
     case pending(String)
     case refused(String)
 
-    private static let unloaded = Verdict.refused("the client has not loaded it; does another drop-in replace the list?")
+    private static let unloaded = Verdict.refused("the client has not loaded it; does another file replace the list?")
 
     package static func ofExposure(_ name: String, in status: ClientStatus) -> Verdict {
         guard let exposure = status.exposures.first(where: { $0.name == name }) else { return Self.unloaded }
