@@ -25,9 +25,6 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
 
     /// Bytes of JSON that an import accepts.
     package static let sizeLimit = 32 << 20
-    /// JSON values and keys that an import accepts: enough for more workers than a cluster can store. The decoder needs memory for
-    /// each, however short it is.
-    private static let valueLimit = 1_000_000
 
     package var workers: [Worker]
     /// The text of the cluster settings.
@@ -43,21 +40,6 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
 
     package init(workers: [Worker], settings: String? = nil, cluster: String? = nil) {
         (self.workers, self.settings, self.cluster) = (workers, settings, cluster)
-    }
-
-    /// Nil if it is not a backup. Accepts a byte order mark.
-    package init?(parsing bytes: [UInt8]) {
-        guard bytes.count <= Self.sizeLimit, Self.isWithinValueLimit(bytes),
-            let backup = try? AdminJSON.decode(EnrolmentBackup.self, from: bytes)
-        else { return nil }
-        self = backup
-    }
-
-    /// Counts the characters that begin a value. Those within strings count too: a backup has few.
-    private static func isWithinValueLimit(_ bytes: [UInt8]) -> Bool {
-        var counts = [Int](repeating: 0, count: 256)
-        for byte in bytes { counts[Int(byte)] += 1 }
-        return ",:[{".utf8.reduce(0) { $0 + counts[Int($1)] } <= Self.valueLimit
     }
 
     /// Why this backup should not take the place of an earlier one; nil if it may.

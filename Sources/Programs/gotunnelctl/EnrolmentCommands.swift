@@ -93,8 +93,9 @@ struct EnrolmentCommands: AsyncParsableCommand {
             guard !ClusterBackup.isBackup(bytes) else {
                 throw Failure("\(source) is from gotunnelctl backup; use gotunnelctl restore", exitCode: 64)
             }
-            guard let backup = EnrolmentBackup(parsing: bytes) else {
-                throw Failure("\(source) is truncated, or not from gotunnelctl enrolment export", exitCode: 64)
+            let backup: EnrolmentBackup
+            do { backup = try EnrolmentBackup(reading: bytes) } catch {
+                throw Failure("\(source): \(error); use an unchanged file from gotunnelctl enrolment export", exitCode: 64)
             }
             report(try await connection.client.importEnrolment(backup))
         }

@@ -46,20 +46,21 @@ extension EnrolmentBackup {
 
     /// Sorted by name. Throws if any entry is invalid.
     func importedWorkers() throws -> [ImportedWorker] {
-        func invalid(_ what: String, _ name: String) -> AdminError {
-            AdminError(400, "the \(what) of \(PrintableText.clean(name, limit: 80)) is invalid; nothing was imported")
+        func invalid(_ place: String, _ name: String, _ problem: String) -> AdminError {
+            AdminError(400, "\(place) (\(PrintableText.quoted(name))): \(problem); nothing was imported")
         }
         var records: [String: MachineRecord] = [:]
-        for worker in self.workers {
-            guard Names.processName(worker.name) == worker.name, let record = MachineRecord(restoring: worker) else {
-                throw invalid("entry", worker.name)
+        for (index, worker) in self.workers.enumerated() {
+            let record: MachineRecord
+            do { record = try MachineRecord(restoring: worker) } catch {
+                throw invalid("workers[\(index)]", worker.name, error.description)
             }
             records[worker.name] = records[worker.name] ?? record
         }
         var addresses: [String: IPAddress] = [:]
         for (name, text) in self.addresses ?? [:] {
             guard Names.processName(name) == name, let address = IPAddress(text), !address.isIPv6, address.isRoutable else {
-                throw invalid("node address", name)
+                throw invalid("addresses", name, "expected a name in lower case with an IPv4 address")
             }
             addresses[name] = address
         }
@@ -81,19 +82,23 @@ extension EnrolmentBackup.Worker {
 }
 
 extension MachineRecord {
-    /// Nil if the entry is invalid.
-    init?(restoring worker: EnrolmentBackup.Worker) {
-        guard let key = Self.key(worker.token, worker.key), (0..<1 << 48).contains(worker.since.milliseconds) else { return nil }
-        self.init(key: key, since: worker.since)
+    fileprivate init(restoring worker: EnrolmentBackup.Worker) throws(EnrolmentError) {
+        guard Names.processName(worker.name) == worker.name else {
+            throw EnrolmentError(.invalid, "name is not a host name in lower case")
+        }
+        guard (0..<1 << 48).contains(worker.since.milliseconds) else { throw EnrolmentError(.invalid, "since is before 1970") }
+        self.init(key: try Self.key(worker.token, worker.key, prefix: ""), since: worker.since)
         self.ephemeralSeconds = worker.ephemeralSeconds
-        guard let place = try? WorkerPlace(parsingDial: worker.dial, nodeIP: worker.nodeIp) else { return nil }
-        self.place = place
-        guard let id = worker.nextToken else { return }
-        guard let next = Self.key(id, worker.nextKey ?? Data()) else { return nil }
-        self.nextKey = next
+        self.place = try WorkerPlace(parsingDial: worker.dial, nodeIP: worker.nodeIp)
+        if let id = worker.nextToken { self.nextKey = try Self.key(id, worker.nextKey ?? Data(), prefix: "next_") }
     }
 
-    private static func key(_ id: String, _ bytes: Data) -> AuthenticationKey? {
-        Token.isID(id) && bytes.count == AuthenticationKey.length ? AuthenticationKey(tokenID: id, revealed: Array(bytes)) : nil
+    /// - Parameter prefix: of the two JSON keys.
+    private static func key(_ id: String, _ bytes: Data, prefix: String) throws(EnrolmentError) -> AuthenticationKey {
+        guard Token.isID(id) else { throw EnrolmentError(.invalid, "\(prefix)token is not the ID of a token") }
+        guard bytes.count == AuthenticationKey.length else {
+            throw EnrolmentError(.invalid, "\(prefix)key is not \(AuthenticationKey.length) bytes long")
+        }
+        return AuthenticationKey(tokenID: id, revealed: Array(bytes))
     }
 }
