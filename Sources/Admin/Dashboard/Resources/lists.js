@@ -121,10 +121,19 @@ export const routes = {
     { title: "Destination", style: "name", isPlain: true, cell: (row) => row.destination },
     { title: "State", isPlain: true, cell: (row) => badge(row.state) },
     { title: "Kind", cell: (row) => row.kind },
-    { title: "Via", cell: (row) => row.via || "" },
+    { title: "Via", cell: via },
     { ...reasonColumn, cell: (row) => row.reason || (row.address ? `at ${row.address}: ${row.choice}` : "") },
   ],
 };
+
+/**
+ * The API says `direct` both for a link between two workers and for what a server dials without a tunnel.
+ * @param {import("./api.js").Route} row
+ */
+function via(row) {
+  if (row.via !== "direct") return row.via || "";
+  return row.kind === "path" ? "direct link" : "no tunnel";
+}
 
 /** @type {List<import("./api.js").Path>} */
 export const paths = {

@@ -16,7 +16,8 @@ package struct ClientFiles: Sendable {
 
     init(path: String, text: String, dropIns: [String: String], in environment: ConfigEnvironment) throws(SetupError) {
         guard let managedPath = ManagedDropIn.path(of: path) else {
-            throw SetupError(.configuration, "\(path) cannot have a directory of further files; give it a name that ends in .yaml")
+            throw SetupError(
+                .configuration, "\(path) cannot have a directory of further files; give it a name that ends in .yaml")
         }
         (self.path, self.managedPath, self.text, self.dropIns, self.environment) = (path, managedPath, text, dropIns, environment)
         // The daemon may have its token from a variable that this process lacks. It is not read here.
