@@ -24,25 +24,6 @@ select_components() {
     select_target "$programs/gotunnelctl"
 }
 
-# Prints $VERSION, or else the version of the programs. Unless git says that this is a tagged release, "+N.gCOMMIT" follows, where
-# N counts the commits since the last tag, so that a later commit gives a newer version.
-package_version() {
-    local version=${VERSION:-} described
-    if [[ -z $version ]]; then
-        version=$(version_of "$programs/gotunnelctl") || fail 69 "$programs/gotunnelctl does not run"
-        if git rev-parse --git-dir >/dev/null 2>&1; then
-            described=$(git describe --tags --long --dirty=.dirty 2>/dev/null) \
-                || described="-$(git rev-list --count HEAD)-g$(git describe --always --dirty=.dirty)"
-            # TAG-N-gCOMMIT, where the tag may contain hyphens.
-            if [[ $described =~ -([0-9]+)-(g[0-9a-f]+(\.dirty)?)$ && ( ${BASH_REMATCH[1]} != 0 || -n ${BASH_REMATCH[3]} ) ]]; then
-                version+="+${BASH_REMATCH[1]}.${BASH_REMATCH[2]}"
-            fi
-        fi
-    fi
-    [[ $version =~ ^[0-9][A-Za-z0-9.+~-]*$ ]] || fail 64 "VERSION: '$version' is not a version such as 0.2.1"
-    printf '%s\n' "$version"
-}
-
 # least_version LIBRARY PROGRAM...: the newest symbol version of GLIBC or GLIBCXX that the programs require.
 least_version() {
     readelf --version-info --wide "${@:2}" | sed -n "s/.*Name: $1_\([0-9.]*\) .*/\1/p" | sort --version-sort | tail -n 1
