@@ -25,7 +25,7 @@ release_build = scripts/setup build $(cross) $(1) && scripts/build $(cross:%=--%
 # The installed daemons are symbolic links to gotunnelctl.
 packaged := gotunnelctl gotunnel-chaos
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes test-conformance bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes test-conformance bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release repository deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -160,6 +160,10 @@ release:  ## makes the packages, tarballs and images for x86-64 and arm64, and S
 	@scripts/build $(packaged)
 	@scripts/build --cross
 	@VERSION="$(VERSION)" IMAGE="$(IMAGE)" scripts/make-release bin bin/arm64
+
+repository:  ## adds the packages in ./dist to a signed apt repository (REPOSITORY=DIR REPOSITORY_URL=... SIGNING_KEY=...)
+	@scripts/setup repository
+	@scripts/make-repository
 
 deb-upgrade:  ## upgrades the packages under traffic and a real systemd (DEB_UPGRADE="--from OLD.deb ...")
 	@$(call release_build,deb-upgrade)
