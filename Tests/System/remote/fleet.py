@@ -1,4 +1,4 @@
-"""One controller and one worker, each with a systemd, an sshd and the sudo user `ops`."""
+"""Controllers and workers, each with a systemd, an sshd and the sudo user `ops`."""
 
 import subprocess
 from contextlib import ExitStack, contextmanager
@@ -59,11 +59,18 @@ def _add_user(machine, key):
 
 
 @contextmanager
-def installed_fleet(debs):
+def installed_machines(debs, addresses):
+    """Yields the topology, and the machines by name. Those of controllers begin with c."""
     with temporary_directory() as directory, private_namespaces(), ExitStack() as stack:
-        topology, key = Topology(), make_key(directory)
-        c1 = stack.enter_context(installed_machine(topology, debs, "c1", ADDRESSES["c1"], "server"))
-        w1 = stack.enter_context(installed_machine(topology, debs, "w1", ADDRESSES["w1"], "client"))
-        for machine in c1, w1:
-            _add_user(machine, key)
-        yield Fleet(c1, w1)
+        topology, key, machines = Topology(), make_key(directory), {}
+        for name, address in addresses.items():
+            role = "server" if name.startswith("c") else "client"
+            machines[name] = stack.enter_context(installed_machine(topology, debs, name, address, role))
+            _add_user(machines[name], key)
+        yield topology, machines
+
+
+@contextmanager
+def installed_fleet(debs):
+    with installed_machines(debs, ADDRESSES) as (_, machines):
+        yield Fleet(**machines)
