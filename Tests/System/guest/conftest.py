@@ -45,11 +45,15 @@ def pack_files(directory, debs):
 
 
 @pytest.fixture(scope="package")
-def files(debs):
+def guest_image():
     if platform.machine() != "x86_64":
         pytest.skip("needs an x86-64 machine")
     if not all(path.exists() for path in (IMAGE / "recipe", IMAGE / "trixie.kernel", CACHE / "kubeadm/installed")):
         pytest.skip("the guest is not set up; run scripts/setup guest kubernetes")
+
+
+@pytest.fixture(scope="package")
+def files(guest_image, debs):
     with temporary_directory() as directory:
         yield pack_files(directory, debs)
 

@@ -35,8 +35,8 @@ def start_network(children):
 
 
 class Guest:
-    def __init__(self, name, kernel, files, children, topology):
-        """Powers it on. `files` is the image of a file system."""
+    def __init__(self, name, kernel, files, children, topology, seed=None):
+        """Powers it on. `files` is the image of a file system. cloud-init runs only with `seed`, a directory for NoCloud."""
         self.topology = topology
         self.name = name
         self.kernel = kernel
@@ -50,6 +50,8 @@ class Guest:
         run("ip", "address", "add", "fe80::1/64", "dev", f"{name}-control", "nodad")
         # norandmaps: qemu caches translated code by its address, and would translate every library again for each process.
         options = "console=ttyS0 quiet mitigations=off norandmaps cryptomgr.notests net.ifnames=0 systemd.ssh_auto=no"
+        options += "" if seed else " cloud-init=disabled"
+        seed_disk = ["-drive", f"driver=vvfat,dir={seed},label=cidata,if=virtio,readonly=on,snapshot=off"] if seed else []
         tap = "tap,script=no,downscript=no"
         children.start(name, [
             "qemu-system-x86_64", "-accel", "tcg", "-m", "2048", "-nodefaults", "-display", "none", "-serial", "stdio",
@@ -58,7 +60,7 @@ class Guest:
             "-snapshot", "-drive", f"file={IMAGE}/disk,format=raw,if=virtio", "-drive", f"file={files},format=raw,if=virtio",
             "-netdev", f"{tap},id=lan,ifname={name}", "-device", f"virtio-net-pci,netdev=lan,romfile=,mac={_mac(name)}",
             "-netdev", f"{tap},id=control,ifname={name}-control", "-device", "virtio-net-pci,netdev=control,romfile=",
-            "-device", "virtio-rng-pci"])
+            "-device", "virtio-rng-pci", *seed_disk])
 
     def _ssh(self, *words):
         options = [

@@ -5,6 +5,7 @@ import re
 import pytest
 import yaml
 from labkit.manual import code_block
+from tunnelkit.commands import checked
 
 from .fleet import ADDRESSES, AS_USER, HOME
 
@@ -28,13 +29,16 @@ def test_the_playbook_changes_nothing_the_second_time(fleet):
     assert fleet.c1.ctl("enrolment", "list") == before
 
 
-def test_the_files_and_commands_for_cloud_init(fleet):
+def test_the_commands_for_cloud_init(fleet):
+    def run_commands(invitation):
+        """Like cloud-init, without sh -e. The suite `guest` runs the real one."""
+        snippet = yaml.safe_load(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
+        return fleet.w1.attempt("sh", "-c", "\n".join([*snippet["runcmd"], "echo the operator has added a command"]), timeout=90)
+
     fleet.c1.ctl("init", "--advertise", ADDRESSES["c1"])
     fleet.w1.ctl("leave")
     invitation = fleet.c1.ctl("invite", "w*", "--uses", 10, "--ephemeral", "30m")["invitation"]
-    snippet = yaml.safe_load(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
-    for file in snippet["write_files"]:
-        fleet.w1.path(file["path"]).write_text(file["content"])
-    fleet.w1.run("sh", "-ec", "\n".join(snippet["runcmd"]))
+    assert run_commands(invitation[:-10]).returncode == 64
+    checked(run_commands(invitation))
     fleet.wait_for_login()
     assert fleet.enrolled()[0]["ephemeral_seconds"] == 1800
