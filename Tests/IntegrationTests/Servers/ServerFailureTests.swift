@@ -110,6 +110,8 @@ extension Integration {
                 let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
                 let lost = try await group.streams(3, at: active)
                 try active.signal(SIGSTOP)
+                // A process stops only when one of its threads has taken the signal, so a stream that ends at once may end whole.
+                for stream in lost { try await stream.whenReset() }
                 #expect(try await lost.finish().allSatisfy { $0 == .reset })
                 try await group.whenLinked(to: [standby, third].sorted { $0.number < $1.number })
                 try active.signal(SIGCONT)
