@@ -61,6 +61,8 @@ def test_the_lan_stands_in_for_its_client_and_leave_restores_the_routes_by_hand(
 
     worker = world.node("w1")
     run("n1", "ip route add 198.19.0.0/16 via 10.0.0.11")
+    # As with kube-proxy. The filter drops a worker's segments of a connection that conntrack has not seen from this side.
+    run("n1", "nft table ip kube { chain forward { type filter hook forward priority 0 ; ct state invalid drop ; } ; }")
     before = kernel_state("n1")
     wait_for("the route by hand works", lambda: ask("n1", worker, TRANSFER_PORT, timeout=1) == f"w1 {N1}")
     with transfer_from("n1", worker) as transfer:
