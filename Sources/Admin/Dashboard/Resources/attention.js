@@ -15,7 +15,7 @@ import { describeFinding, lastSeen, link, worker } from "./lists.js";
  *   slow: import("./api.js").Page<import("./api.js").Path>}} FleetProblems
  */
 
-export const filters = { offline: "state=offline", reporting: "findings=true", unhealthy: "healthy=false", slow: "limited=true" };
+const filters = { offline: "state=offline", reporting: "findings=true", unhealthy: "healthy=false", slow: "limited=true" };
 /** How many rows of a list are named. */
 const limit = 3;
 

@@ -80,6 +80,7 @@ const workers = {
     { title: "In", style: "number", cell: (row) => bytes(row.bytes_in) },
     { title: "Out", style: "number", cell: (row) => bytes(row.bytes_out) },
     { title: "Version", style: "text", cell: version },
+    { title: "Findings", style: "number", isOptional: true, cell: ({ findings }) => (findings ? String(findings.length) : "") },
   ],
 };
 

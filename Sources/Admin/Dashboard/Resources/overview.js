@@ -1,6 +1,6 @@
 // The first view: what needs attention, the cluster, this process, and what has happened lately.
 
-import { attention, describePeer, expectedPeers, filters } from "./attention.js";
+import { attention, describePeer, expectedPeers } from "./attention.js";
 import { element, muted, section, state, table, tile } from "./dom.js";
 import { age, bytes, count, roundTrip, withProtocol } from "./format.js";
 import { badge, events, healthColumn, link, paths, reasonColumn, version } from "./lists.js";
@@ -39,7 +39,7 @@ export function overview(status, history, recent, fleetProblems) {
 function slowPaths(status, fleetProblems) {
   if (typeof fleetProblems === "string" || fleetProblems.slow.total === 0) return [];
   const { rows, total } = fleetProblems.slow;
-  const heading = ["Paths at their limit", link("paths", filters.slow, `All ${count(total)}`)];
+  const heading = ["Paths at their limit", link("paths", "", total > rows.length ? `All paths, ${count(total)} limited` : "All paths")];
   return [section(heading, table(paths.columns(status), rows, ""))];
 }
 

@@ -29,7 +29,7 @@ export async function workerPage(status, name) {
     ...(row.findings ? [section(["Findings"], findings(row.findings))] : []),
     section(["Links"], links(row)),
     await part(paths, "Paths", "No link has been busy in the last ten minutes.", `from=${name},to=${name}`),
-    ...(row.node_address ? [await part(routes, "Routes to other workers", `It reports no traffic with other workers to ${status.name}.`)] : []),
+    ...(row.node_address ? [await part(routes, "Routes to other workers", `It reports none to ${status.name}.`)] : []),
     await part(exposures, "Exposures", row.links.length > 0 ? "No exposures." : "They are known while it is connected."),
     await part(streams, `Streams on ${status.name}`, "No streams."),
     await part(events, `Recent events on ${status.name}`, "No events."),
