@@ -114,9 +114,8 @@ private struct Cluster {
         #expect(rows.map(\.name) == ["by-hand", "w1", "w2"] && rows.map(\.enrolled) == [false, true, true])
         #expect(rows.map(\.state) == [.online, .online, .offline] && rows[2].lastSeen == nil)
         #expect(rows[1].bytesIn == 110 && rows[1].bytesOut == 220 && rows[1].links.map(\.server) == ["c1", "c2"])
-        var totals = WorkerTotals(online: 2, offline: 1, offlineNames: ["w2"])
-        totals.versions = [.init(version: "0.3.0", count: 2)]
-        #expect(cluster.servers["c3"]?.ledger.totals == totals)
+        #expect(cluster.servers["c3"]?.ledger.totals == WorkerTotals(online: 2, offline: 1, offlineNames: ["w2"]))
+        #expect(cluster.servers["c3"]?.ledger.versions == [VersionCount(version: "0.3.0", count: 2)])
         cluster.servers["c3"]?.sessions = [:]
         try cluster.run()
         #expect(cluster.rows().map(\.name) == ["w1", "w2"])

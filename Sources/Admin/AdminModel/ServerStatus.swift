@@ -58,6 +58,8 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var policyUnknown: [String]?
     /// Nil from a daemon before version 0.3.0.
     package var workers: WorkerTotals?
+    /// The ten most frequent; nil from a daemon before version 0.5.0.
+    package var workerVersions: [VersionCount]?
     /// The voters that have come back with another state directory, and so cannot vote; absent if there are none.
     package var lostVotes: [String]?
     /// The era, term and sequence number of the latest change that this server knows to be committed; nil before version 0.5.0.
@@ -71,7 +73,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
         case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes, committed
-        case recentElections, findings
+        case workerVersions, recentElections, findings
     }
 
     package init(

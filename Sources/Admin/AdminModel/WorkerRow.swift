@@ -65,16 +65,6 @@ package struct WorkerRow: Codable, Sendable, Equatable {
 
 /// The counts of `/v1/workers`.
 package struct WorkerTotals: Codable, Sendable, Equatable {
-    /// How many of the online workers run one build.
-    package struct VersionCount: Codable, Sendable, Equatable {
-        package var version: String
-        package var count: Int
-
-        private enum CodingKeys: String, CodingKey { case version, count }
-
-        package init(version: String, count: Int) { (self.version, self.count) = (version, count) }
-    }
-
     package static let nameLimit = 10
 
     package var online: Int
@@ -84,11 +74,9 @@ package struct WorkerTotals: Codable, Sendable, Equatable {
     /// The ephemeral workers among the offline ones that may be cut off rather than gone; left out if there are none.
     package var kept: Int?
     package var keptNames: [String]?
-    /// The ``nameLimit`` most frequent; nil from a daemon before version 0.5.0.
-    package var versions: [VersionCount]?
 
     private enum CodingKeys: String, CodingKey {
-        case online, offline, offlineNames, kept, keptNames, versions
+        case online, offline, offlineNames, kept, keptNames
     }
 
     package init(online: Int, offline: Int, offlineNames: [String]) {
@@ -112,4 +100,14 @@ package struct WorkerTotals: Codable, Sendable, Equatable {
     private static func list(_ names: [String], of count: Int) -> String {
         names.joined(separator: ", ") + (count > names.count ? " and \(count - names.count) more" : "")
     }
+}
+
+/// How many of the online workers run one build.
+package struct VersionCount: Codable, Sendable, Equatable {
+    package var version: String
+    package var count: Int
+
+    private enum CodingKeys: String, CodingKey { case version, count }
+
+    package init(version: String, count: Int) { (self.version, self.count) = (version, count) }
 }

@@ -51,6 +51,7 @@ struct ServerAdmin: AdminSource {
             differences.isEmpty ? nil : differences, unknown.isEmpty ? nil : unknown
         )
         status.workers = await self.server.fleet.totals()
+        status.workerVersions = await self.server.fleet.versions()
         status.lostVotes = view.lostVotes.isEmpty ? nil : view.lostVotes
         status.committed = [view.committed.era, view.committed.ballot.term, view.committed.ballot.sequence]
         let elections: Int = self.shared.directory.recentElections

@@ -216,18 +216,21 @@ struct FleetLedger {
     var totals: WorkerTotals {
         let listed = self.listed
         let offline = listed.filter { self.entries[$0]?.isOnline != true }
-        var totals = WorkerTotals(
+        return WorkerTotals(
             online: listed.count - offline.count, offline: offline.count,
             offlineNames: Array(offline.sorted().prefix(WorkerTotals.nameLimit)))
+    }
+
+    /// Of the online workers, the most frequent first.
+    var versions: [VersionCount] {
         var counts: [String: Int] = [:]
         for entry in self.entries.values where entry.isOnline && !entry.history.version.isEmpty {
             counts[entry.history.version, default: 0] += 1
         }
-        totals.versions = counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(WorkerTotals.nameLimit).map {
+        return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(WorkerTotals.nameLimit).map {
             let (version, build): (String, String?) = Version.parts(of: $0.key)
-            return WorkerTotals.VersionCount(version: Version.exact(version, build: build), count: $0.value)
+            return VersionCount(version: Version.exact(version, build: build), count: $0.value)
         }
-        return totals
     }
 
     /// The workers' links with all servers, and with each other.

@@ -117,6 +117,8 @@ actor FleetMonitor {
         return totals
     }
 
+    func versions() -> [VersionCount] { self.ledger.versions }
+
     func page(_ query: ListQuery) async -> Page<WorkerRow> {
         await self.updateIfStale()
         var page = self.ledger.page(query)

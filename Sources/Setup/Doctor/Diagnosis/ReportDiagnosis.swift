@@ -24,7 +24,7 @@ enum ReportDiagnosis {
     }
 
     static func versions(_ daemon: DaemonFacts) -> [Finding] {
-        guard let status = daemon.server, let workers = status.workers?.versions else { return [] }
+        guard let status = daemon.server, let workers = status.workerVersions else { return [] }
         var servers: [String: [String]] = [Version.exact(status.version, build: status.process.build): [status.name]]
         for peer in status.peers where peer.state == .alive {
             if let version = peer.version { servers[Version.exact(version, build: peer.build), default: []].append(peer.name) }
