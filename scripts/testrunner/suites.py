@@ -136,7 +136,7 @@ LONG = [
         as_root("DURATION=40s scripts/chaos short"),
     ]),
     Suite("networks", "real balancers, proxies and other fronts", DEBUG, 1800, [as_root(system("networks"))]),
-    Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [Job(system("dashboard"))]),
+    Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [as_root(system("dashboard"))]),
     Suite("ssh", "ssh, scp and rsync between four systemds", DEBUG, 900, [as_root(system("ssh"))]),
     Suite("system-long", "the slow tests of node-network, paths and remote", DEBUG, 1200, [
         as_root(system(f"{folder} -m long"), Load.WAITING, folder)
