@@ -44,6 +44,12 @@ private func bottleneck(_ change: (inout LinkReading) -> Void) -> Bottleneck? {
         #expect(bottleneck { $0.roundTrip = .milliseconds(90) } == .line)
     }
 
+    @Test func aShortQueueMeansTheLineUnlessBurstsHaveBeenFarFaster() {
+        #expect(bottleneck { ($0.roundTrip, $0.deliveryRate) = (.milliseconds(50), 1_400_000) } == .line)
+        #expect(bottleneck { ($0.roundTrip, $0.deliveryRate) = (.milliseconds(90), 4_000_000) } == nil)
+        #expect(bottleneck { ($0.shortestRoundTrip, $0.deliveryRate) = (.microseconds(50), 900_000_000) } == .line)
+    }
+
     @Test func delayedACKsAreNoQueue() {
         #expect(bottleneck { ($0.roundTrip, $0.hasFlight) = (.milliseconds(80), false) } == nil)
     }

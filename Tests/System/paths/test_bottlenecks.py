@@ -4,6 +4,7 @@ import re
 
 import pytest
 from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
 
 from .lines import join, path, sending, set_up
 
@@ -35,12 +36,23 @@ def wait_for_verdict(world, source, target, text):
     ({"mbit": 100, "sysctls": {host: {"tcp_wmem": SMALL} for host in ("c1", "w1")}},
      "the send buffer of {source}; raise net.ipv4.tcp_wmem there"),
 ], ids=["slow", "lossy", "tcp_rmem", "tcp_wmem"])
-def test_lines_are_told_apart(world, line, text):
+@pytest.mark.parametrize("connections", [1, 4])
+def test_lines_are_told_apart(world, line, text, connections):
     set_up(world, round_trip_ms=60, **line)
     join(world)
     for source, target in DIRECTIONS:
-        with sending(world, source, target):
+        with sending(world, source, target, connections):
             wait_for_verdict(world, source, target, text.format(source=source, target=target))
+
+
+@pytest.mark.long
+@pytest.mark.needs("tc")
+def test_a_shaper_on_a_lan_is_a_slow_line(world):
+    set_up(world)
+    run("internet", "tc qdisc add dev w1 root tbf rate 20mbit burst 32k latency 50ms")
+    join(world)
+    with sending(world, "c1", "w1", connections=1):
+        wait_for_verdict(world, "c1", "w1", "the line's speed")
 
 
 @pytest.mark.long

@@ -17,6 +17,9 @@ package struct LinkMeter {
 
         /// Packets wait at a router for half as long as the path takes.
         var hasQueue: Bool { self.after.roundTrip > self.after.shortestRoundTrip * 1.5 + .milliseconds(5) }
+
+        /// Even the short queue that BBR keeps, but not a delayed ACK.
+        var hasAnyQueue: Bool { self.after.hasFlight && self.after.roundTrip >= self.after.shortestRoundTrip + .milliseconds(5) }
     }
 
     package static let interval: Duration = .milliseconds(200)
@@ -56,11 +59,12 @@ package struct LinkMeter {
             self.isDenied(\.denials.receiving) ? .bandwidthLimit : isBusy && isReceiving ? .receiverCPU : nil
         return LinkUsage(
             sent: Throughput(
-                rate: sent, loss: Self.loss(in: self.steps), bottleneck: isSending ? self.bottleneck(isBusy: isBusy) : nil),
+                rate: sent, loss: Self.loss(in: self.steps),
+                bottleneck: isSending ? self.bottleneck(at: sent, isBusy: isBusy) : nil),
             received: Throughput(rate: received, bottleneck: inbound))
     }
 
-    private func bottleneck(isBusy: Bool) -> Bottleneck? {
+    private func bottleneck(at rate: UInt64, isBusy: Bool) -> Bottleneck? {
         if self.isDenied(\.denials.sending) { return .bandwidthLimit }
         let isBacklogged: Bool = self.share { $0.after.isBacklogged } >= 0.75
         let lastingLoss: UInt32 = self.lastingLoss
@@ -69,10 +73,13 @@ package struct LinkMeter {
         let isLong: Bool = self.last.shortestRoundTrip >= Self.shortestBufferedPath
         if isLong, self.share(where: { $0.after.isPeerWindowFull && !$0.hasQueue }) >= 0.3 { return .receiveBuffer }
         if isLong, self.share(where: { $0.after.isSendBufferFull && !$0.hasQueue }) >= 0.3 { return .sendBuffer }
-        // A pod's connection holds its own data back, so it can fill a router's queue although the link has no backlog.
-        if self.share(where: { $0.hasQueue && $0.after.hasFlight }) >= 0.75 { return .line }
         let isLineFull: Bool = isBacklogged && (isLong || !isBusy && self.share { $0.after.isPeerWindowFull } < 0.25)
         if isLineFull { return lastingLoss > 0 && self.hasEmptyQueue ? .loss : .line }
+        // A pod's connection holds its own data back, so it can fill the line although the link has no backlog. Jitter looks like
+        // its queue, but then the link has also delivered bursts at a far higher rate. On a short path, a shaper lets any
+        // burst pass.
+        let isQueued: Bool = self.share { $0.hasAnyQueue || isLong && $0.after.isBacklogged } >= 0.75
+        if isQueued, !isLong || self.share(where: { $0.after.deliveryRate / 2 <= rate }) >= 0.5 { return .line }
         return isBusy ? .senderCPU : nil
     }
 

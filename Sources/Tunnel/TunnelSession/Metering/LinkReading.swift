@@ -13,6 +13,8 @@ package struct LinkReading: Sendable {
     /// TCP's smoothed and shortest.
     package var roundTrip: Duration = .zero
     package var shortestRoundTrip: Duration = .zero
+    /// In bytes per second: TCP's latest sample, or while the link has little to send, the highest since.
+    package var deliveryRate: Int = 0
     /// Data waits for the network, in the socket or for room on the path.
     package var isBacklogged: Bool = false
     /// More is in flight than a delayed ACK can leave there.

@@ -80,7 +80,7 @@ final class LinkHandler: ChannelInboundHandler {
         else { return nil }
         var reading: LinkReading = partial
         (reading.delivered, reading.segments) = (path.delivered, sending.segments)
-        reading.retransmissions = sending.retransmissions
+        (reading.retransmissions, reading.deliveryRate) = (sending.retransmissions, sending.deliveryRate)
         (reading.roundTrip, reading.shortestRoundTrip) = (path.roundTrip, path.shortestRoundTrip)
         reading.isBacklogged = partial.isBacklogged || sending.unsent > 0
         reading.hasFlight = sending.inFlight > 2 * path.segment

@@ -26,6 +26,8 @@ struct TCPInfo {
         let segments: Int
         /// Without those that the other end reported as duplicates.
         let retransmissions: Int
+        /// In bytes per second.
+        let deliveryRate: Int
         /// In bytes, like the following.
         let unsent: Int
         let inFlight: Int
@@ -40,7 +42,8 @@ struct TCPInfo {
     private enum Offset {
         static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148
         static let retransmits = 2, rcvSpace = 96, rcvOoopack = 224, totalRetrans = 100, notsentBytes = 144
-        static let dataSegsOut = 156, bytesSent = 200, bytesRetrans = 208, dsackDups = 216, sndWnd = 228, end = 232
+        static let dataSegsOut = 156, deliveryRate = 160, bytesSent = 200, bytesRetrans = 208, dsackDups = 216, sndWnd = 228,
+            end = 232
     }
 
     /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
@@ -66,7 +69,7 @@ struct TCPInfo {
             ? nil
             : Sending(
                 segments: field(Offset.dataSegsOut), retransmissions: field(Offset.totalRetrans) - field(Offset.dsackDups),
-                unsent: field(Offset.notsentBytes),
+                deliveryRate: count(Offset.deliveryRate), unsent: field(Offset.notsentBytes),
                 inFlight: count(Offset.bytesSent) - count(Offset.bytesRetrans) - count(Offset.bytesAcked),
                 peerWindow: bytes.count >= Offset.sndWnd + 4 ? field(Offset.sndWnd) : nil)
         guard bytes.count >= Offset.minRTT + 4 else {
