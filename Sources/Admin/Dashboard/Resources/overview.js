@@ -39,8 +39,8 @@ export function overview(status, history, recent, fleetProblems) {
 function slowPaths(status, fleetProblems) {
   if (typeof fleetProblems === "string" || fleetProblems.slow.total === 0) return [];
   const { rows, total } = fleetProblems.slow;
-  const heading = ["Paths at their limit", link("paths", "", total > rows.length ? `All paths, ${count(total)} limited` : "All paths")];
-  return [section(heading, table(paths.columns(status), rows, ""))];
+  const all = link("paths", "", total > rows.length ? `All paths, ${count(total)} limited` : "All paths");
+  return [section(["Paths at their limit", all], table(paths.columns(status), rows, ""))];
 }
 
 /**
