@@ -65,3 +65,13 @@ package struct PingProbe: Codable, Sendable, Equatable {
         (self.path, self.rttSeconds, self.reason) = (path, rttSeconds, reason)
     }
 }
+
+extension PathRow {
+    /// Whether it is a hop of that path, in either direction.
+    package func isPart(of path: [String]) -> Bool {
+        let machines: [String] = path.filter { $0 != PingProbe.forwarded }
+        return zip(machines, machines.dropFirst()).contains {
+            ($0, $1) == (self.from, self.to) || ($1, $0) == (self.from, self.to)
+        }
+    }
+}

@@ -27,14 +27,6 @@ package struct PathRow: Codable, Sendable, Equatable {
         (self.from, self.to, self.rttSeconds, self.lossRatio) = (from, to, rttSeconds, lossRatio)
         (self.bytesPerSecond, self.measuredAt) = (bytesPerSecond, measuredAt)
     }
-
-    /// Whether it is a hop of that path, in either direction.
-    package func isPart(of path: [String]) -> Bool {
-        let machines: [String] = path.filter { $0 != PingProbe.forwarded }
-        return zip(machines, machines.dropFirst()).contains {
-            ($0, $1) == (self.from, self.to) || ($1, $0) == (self.from, self.to)
-        }
-    }
 }
 
 extension PathRow: Filterable {

@@ -201,11 +201,18 @@ package final class GotunnelClient: Service {
         self.inherited?.sockets.closeRest()
         let learned = self.loadLearnedServers()
         try await self.onLoop { $0.links.start(learned: learned) }
-        try await self.onLoop { WorkerReporter(client: self, worker: $0).plan() }
+        try await self.onLoop {
+            WorkerReporter(worker: $0, paths: self.measuredPaths) { [weak self = self] in self?.machineFindings ?? [] }.plan()
+        }
         let (name, servers) = self.settings.withLock { ($0.name, $0.servers.map(\.description).joined(separator: " ")) }
         self.running.store(true, ordering: .relaxed)
         self.logger.notice(
             "client is running", metadata: ["name": "\(name)", "servers": "\(servers)", "version": "\(Version.current)"])
+    }
+
+    private var machineFindings: [DaemonReport.Finding] {
+        self.problems.withLock { $0 }.sorted { $0.key < $1.key }.map { DaemonReport.Finding($0, $1) }
+            + MachineFindings.current(routes: self.nodeDevice?.rows ?? [], budget: self.budget, certificates: self.certificates)
     }
 
     /// The servers that earlier runs learned. The file is only a cache, so an unusable one is not fatal.

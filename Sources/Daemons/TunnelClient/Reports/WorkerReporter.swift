@@ -8,18 +8,23 @@ import TunnelWire
 final class WorkerReporter {
     private static let interval: Duration = .seconds(2)
 
-    private weak var client: GotunnelClient?
     private weak var worker: ClientWorker?
+    private let paths: Live<[PathRow]>
+    private let machineFindings: () -> [DaemonReport.Finding]
     private var reports = ReportPlan<WireID>()
     private let timer = TimerQueue.Timer()
 
-    init(client: GotunnelClient, worker: ClientWorker) { (self.client, self.worker) = (client, worker) }
+    /// - Parameter paths: kept up to date for the metrics.
+    init(worker: ClientWorker, paths: Live<[PathRow]>, machineFindings: @escaping () -> [DaemonReport.Finding]) {
+        (self.worker, self.paths, self.machineFindings) = (worker, paths, machineFindings)
+    }
 
     func plan() {
         self.worker?.environment.timers.set(self.timer, at: .now + Self.interval) {
-            guard let client = self.client, let worker = self.worker, !worker.links.isStopped else { return }
-            client.measuredPaths.replace(with: worker.paths)
-            self.send(DaemonReport(findings: Self.findings(client, worker), paths: worker.directPaths), by: worker.links)
+            guard let worker = self.worker, !worker.links.isStopped else { return }
+            self.paths.replace(with: worker.paths)
+            let findings: [DaemonReport.Finding] = Self.findings(of: worker) + self.machineFindings()
+            self.send(DaemonReport(findings: findings, paths: worker.directPaths), by: worker.links)
             self.plan()
         }
     }
@@ -38,8 +43,8 @@ final class WorkerReporter {
     }
 
     /// Not what the servers know anyway, such as the health of exposures and services.
-    private static func findings(_ client: GotunnelClient, _ worker: ClientWorker) -> [DaemonReport.Finding] {
-        var findings: [DaemonReport.Finding] = client.problems.withLock { $0 }.sorted { $0.key < $1.key }.map { .init($0, $1) }
+    private static func findings(of worker: ClientWorker) -> [DaemonReport.Finding] {
+        var findings: [DaemonReport.Finding] = []
         if let problem = worker.port?.problem { findings.append(.init("client.listen", problem)) }
         let announced: [[String: Bool]] = worker.links.connections.filter(\.isUp).compactMap(\.services)
         for forward in worker.forwards.entries {
@@ -49,8 +54,7 @@ final class WorkerReporter {
             }
             findings.append(.init("forward \(forward.listen.address) to \(forward.service)", problem))
         }
-        let routes: [RouteRow] = client.nodeDevice?.rows ?? []
-        return findings + MachineFindings.current(routes: routes, budget: client.budget, certificates: client.certificates)
+        return findings
     }
 }
 
