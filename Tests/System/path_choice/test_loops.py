@@ -1,6 +1,7 @@
 """A link never runs through the worker's own device, although Nebula offers a LAN there."""
 
 import json
+import re
 
 import pytest
 from tunnelkit import commands
@@ -47,7 +48,9 @@ def assert_both_work_without_a_loop(world):
     wait_for("the loop is found", lambda: LOOP in world.paths("w1").get("w2", {}).get("reason", ""))
     wait_for("w2 knows", lambda: LOOP in world.paths("w2")["w1"].get("reason", ""))
     for target in world.node("w2"), MESH["w2"]:
-        assert " 50 received" in run("w1", f"ping -q -i 0.02 -c 50 -w 30 {target}")
+        # With a deadline, ping keeps sending until it has the replies, so it can count more than it was asked for.
+        summary = run("w1", f"ping -q -i 0.02 -c 50 -w 30 {target}")
+        assert int(re.search(r"(\d+) received", summary)[1]) >= 50
     assert ask("w1", MESH["w2"], TRANSFER_PORT) == f"w2 {MESH['w1']}"
     assert not world.is_direct("w1", "w2")
 
