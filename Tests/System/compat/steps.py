@@ -58,12 +58,12 @@ def check_address(cluster, member, echo):
     wait_for(f"{member.name} reaches {ADDRESSED}", opens, TIMEOUT / 2)
 
 
-def check_peers_are_healthy(cluster):
+def check_peers_are_healthy(cluster, excused=()):
     """A server that is sent what it does not know ends the link, and makes a new one: only its counters and its log tell."""
     wait_for_agreement(cluster)
     for member in cluster.members:
         assert member.admin.counter("gotunnel_protocol_violations_total", required=True) == 0, member.name
-        assert complaints(cluster.children, member.process) == [], member.name
+        assert [row for row in complaints(cluster.children, member.process) if row not in excused] == [], member.name
 
 
 def complaints(children, name):

@@ -7,7 +7,7 @@ from pathlib import Path
 from tunnelkit.network import LOOPBACK
 from tunnelkit.traffic import Echo, mixed_transfer
 
-from .steps import ADDRESSED, check_address, check_peers_are_healthy, start_client, start_servers, wait_for_agreement
+from .steps import ADDRESSED, check_address, check_peers_are_healthy, complaints, start_client, start_servers, wait_for_agreement
 
 
 def refusals_for_draining(member):
@@ -22,6 +22,16 @@ def replace(cluster, name, programs):
     wait_for_agreement(cluster)
     # Traffic has to flow in every intermediate mix.
     time.sleep(1)
+
+
+def reports_in_flight(cluster, member):
+    """A session resumes without loss, so a fleet report that was sent to the new process can reach the old one.
+
+    Before 0.3.0, that logs a warning and drops the report. The peer must send no other once the session has resumed.
+    """
+    rows = [row for row in complaints(cluster.children, member.process) if "unknown kind of cluster message 7" in row]
+    assert len(rows) < len(cluster.members), rows
+    return rows
 
 
 def test_upgrade_and_back(cluster, versions):
@@ -50,12 +60,16 @@ def test_upgrade_and_back(cluster, versions):
         # The servers go back while they hold what only new ones know.
         addressed = start_client(cluster, versions, "new", ADDRESSED, cluster.members[1])
         check_address(cluster, cluster.members[0], addressed[1])
-        for name in [member.name for member in cluster.members] + [client.name for client in clients]:
-            replace(cluster, name, versions.old)
+        excused = []
+        for member in cluster.members:
+            replace(cluster, member.name, versions.old)
+            excused += reports_in_flight(cluster, member)
+        for client in clients:
+            replace(cluster, client.name, versions.old)
         held.sendall(b"!")
         assert held.recv(1) == b"!", "the stream at the third server is broken"
     for plan, target in (bystander, echo), addressed:
         cluster.service.connect_through(LOOPBACK, plan.forwards[0].listen_port).close()
         for member in cluster.members:
             target.connect_through(member.bind, cluster.mapped_ports(member, plan.name)["web"] or 0).close()
-    check_peers_are_healthy(cluster)
+    check_peers_are_healthy(cluster, excused)
