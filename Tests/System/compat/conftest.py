@@ -46,6 +46,20 @@ def build_release(version):
     return source / ".build/debug"
 
 
+def pytest_collection_modifyitems(config, items):
+    """Deselects the releases that lack a feature. A skip would be reported as something that was left unchecked."""
+    def is_too_old(item):
+        if not (marker := item.get_closest_marker("since")):
+            return False
+        release = item.callspec.params["versions"]
+        order = list(releases.COMMITS)
+        return (version_of(release) if isinstance(release, Path) else release) in order[:order.index(marker.args[0])]
+
+    deselected = [item for item in items if is_too_old(item)]
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = [item for item in items if item not in deselected]
+
+
 @pytest.fixture(
     scope="package", params=releases.given_programs() or list(releases.COMMITS), ids=lambda release: Path(release).name)
 def versions(request, programs):

@@ -26,10 +26,9 @@ def transfer(world, *paths):
 
 
 @pytest.mark.parametrize(("dialler", "others"), [("new", "old"), ("old", "new")], ids=["new-dials-old", "old-dials-new"])
+@pytest.mark.since("0.4.0")
 def test_transfers_directly_and_relayed(versions, dialler, others):
     """w1 is behind NAT, so it dials both c1 and w2. Each worker has a long line."""
-    if versions.is_before_0_4:
-        pytest.skip("this release has no direct links")
     kinds = {"c1": others, "w1": dialler, "w2": others}
     with new_world(versions.new) as world:
         world.host("c1", "203.0.113.11")

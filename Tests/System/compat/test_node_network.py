@@ -15,16 +15,14 @@ def test_beside_old_machines(versions):
 
 
 @pytest.mark.needs("ethtool")
+@pytest.mark.since("0.3.0")
 def test_an_overlay_in_every_pairing(versions):
-    if not versions.has_node_network:
-        pytest.skip("this release has no node network")
     with new_world(versions.new, NodeWorld) as site:
         check_every_pairing(site, [ON, {"programs": versions.old}, OFF], "noudpcsum")
 
 
+@pytest.mark.since("0.4.0")
 def test_ipv6_avoids_old_machines_and_an_upgrade_opens_no_port_to_it(versions):
-    if versions.is_before_0_4:
-        pytest.skip("this release has no listener on a worker")
     with new_world(versions.new, DualStackWorld) as site:
         for host in (*SERVERS, *WORKERS):
             site.start(host, programs=versions.old if host in ("c3", "w2") else versions.new)
@@ -47,9 +45,8 @@ def test_ipv6_avoids_old_machines_and_an_upgrade_opens_no_port_to_it(versions):
         assert ask("w1", site.node("w2", 6), 22) == "ConnectionRefusedError"
 
 
+@pytest.mark.since("0.3.0")
 def test_an_old_server_enforces_allow_from_or_keeps_the_port_closed(versions):
-    if not versions.has_node_network:
-        pytest.skip("this release has no node network")
     exposure = '{name: app, target: "127.0.0.1:22", remote_port: 20022, allow_from: [192.0.2.4/32]}'
     with new_world(versions.new, NodeWorld) as site:
         for host in SERVERS:

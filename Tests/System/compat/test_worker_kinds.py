@@ -12,10 +12,9 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
 @pytest.mark.parametrize("first", ["old", "new"])
+@pytest.mark.since("0.4.0")
 def test_every_kind_joins_and_changes_its_version(versions, first):
     """c1, which invites, has the version `first`. The two ends of the direct link always differ."""
-    if versions.is_before_0_4:
-        pytest.skip("this release has none of these workers")
     with private_namespaces(), supervised(Path("/run/world")) as children:
         world = WorkerKinds(versions.new, Path("/run/world"), children)
 
