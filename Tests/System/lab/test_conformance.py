@@ -41,18 +41,14 @@ def each(placements, names):
     return pytest.mark.parametrize(("batch", "spec"), pairs, indirect=["batch"], scope="module")
 
 
-def _has_path(worker, other, via):
-    return {"destination": other, "kind": "path", "via": via, "state": "ok"} in tunnel.query(worker, "routes")
-
-
 @pytest.fixture(scope="module")
 def prepared(lab):
     # It has a port that a spec's host-network pod needs.
     kubectl("delete", "pod", "--ignore-not-found", Probe("w2", host_network=True).name)
     kubectl("patch", "node", "c2", "-p", '{"spec": {"taints": []}}')
     assert "allow_ports" not in tunnel.control("c1", "settings", "show").output()
-    wait_for("w1 and w3 have a direct link", lambda: _has_path("w1", "w3", "direct"))
-    assert not _has_path("w1", "w2", "direct")
+    wait_for("w1 and w3 have a direct link", lambda: tunnel.has_direct_link("w1", "w3"))
+    assert not tunnel.has_direct_link("w1", "w2")
 
 
 @pytest.fixture(scope="module")

@@ -38,6 +38,6 @@ def test_a_restart_of_the_dialled_worker_keeps_its_sessions(lab):
 
 
 def test_neighbours_go_on_without_their_uplink(report):
-    assert {"destination": "w3", "kind": "path", "via": "direct", "state": "ok"} in tunnel.query("w1", "routes")
+    assert tunnel.has_direct_link("w1", "w3")
     with podnet.transfer(podnet.pod("w1"), podnet.pod("w3")) as running:
         report(f"longest pause {running.pause_during(silent_cut('nat1')):.2f} s")

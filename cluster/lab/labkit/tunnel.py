@@ -91,6 +91,11 @@ def intercepts(worker: str, address: str) -> bool:
     return any(row["destination"].startswith(f"{address}:") for row in query(worker, "routes"))
 
 
+def has_direct_link(worker: str, other: str) -> bool:
+    rows = [(row["destination"], row["kind"], row["via"], row["state"]) for row in query(worker, "routes")]
+    return (other, "path", "direct", "ok") in rows
+
+
 def wait_for_interception(worker: str, address: str) -> None:
     wait_for(f"{worker} intercepts {address}", lambda: intercepts(worker, address))
 
