@@ -28,6 +28,17 @@ struct Consent: ParsableArguments {
 }
 
 extension Console {
+    /// Call this on the thread that is about to read the terminal.
+    ///
+    /// In a pipeline, sudo starts a command in the background, and gives it the terminal once job control stops it. The threads
+    /// of Swift concurrency block those signals, so the read would fail with EIO instead.
+    static func allowJobControl() {
+        var signals: sigset_t = sigset_t()
+        sigemptyset(&signals)
+        for number in [SIGTTIN, SIGTTOU] { sigaddset(&signals, number) }
+        pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+    }
+
     /// Throws unless the answer is yes. Reads the terminal, because standard input may have carried an invitation.
     static func confirm(_ question: String) throws {
         guard isatty(STDERR_FILENO) == 1,
@@ -36,6 +47,7 @@ extension Console {
             throw SetupError(.usage, "this needs confirmation, and there is no terminal to ask on; pass --yes")
         }
         defer { fclose(terminal) }
+        self.allowJobControl()
         let prompt = Array("\(question) [y/N] ".utf8)
         Glibc.write(STDERR_FILENO, prompt, prompt.count)
         var buffer = [CChar](repeating: 0, count: 64)

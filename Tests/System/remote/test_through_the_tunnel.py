@@ -128,6 +128,15 @@ def test_a_command_that_cuts_the_way_in_asks(fleet, command):
     assert fleet.type("hostname") == "w1\n"
 
 
+def test_a_question_is_answered_in_a_pipeline(fleet):
+    """There, sudo with `use_pty` starts the command in the background."""
+    fleet.w1.run("sh", "-c", "echo 'Defaults use_pty' > /etc/sudoers.d/pty")
+    fleet.answer("sudo gotunnelctl expose 22 --remove | cat", "y")
+    wait_for("the exposure is removed", lambda: fleet.w1.ctl("status")["exposures"] == [])
+    fleet.w1.ctl("expose", 22)
+    fleet.wait_for_login()
+
+
 def test_status_names_the_clients_unit(fleet):
     fleet.w1.run("systemctl", "stop", "gotunnel-client")
     assert "systemctl status gotunnel-client" in fleet.w1.attempt("gotunnelctl", "status").stderr

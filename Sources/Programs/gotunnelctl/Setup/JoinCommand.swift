@@ -142,7 +142,10 @@ struct Join: MachineCommand {
     private func readInput() -> [UInt8] {
         if let string, string != "-" { return Array(string.utf8) }
         let isTerminal = isatty(STDIN_FILENO) == 1
-        if isTerminal { Console.remark("Paste the invitation and press Enter (Ctrl-D to repeat an earlier join):") }
+        if isTerminal {
+            Console.allowJobControl()
+            Console.remark("Paste the invitation and press Enter (Ctrl-D to repeat an earlier join):")
+        }
         var bytes: [UInt8] = []
         while bytes.count < PastedInvitation.maximumLength, case let byte = getchar(), byte != EOF {
             bytes.append(UInt8(byte))
