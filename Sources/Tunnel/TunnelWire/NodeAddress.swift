@@ -49,7 +49,12 @@ package struct IPv6Address: Hashable, Sendable {
     }
 
     /// Its four 32-bit words, added up as for a checksum.
-    var sum: Int { Int(self.high >> 32 + self.high & 0xffff_ffff + self.low >> 32 + self.low & 0xffff_ffff) }
+    var sum: Int {
+        // As one expression, this exceeds the limits of Swift 6.2's type checker.
+        let upper: UInt64 = self.high >> 32 + self.high & 0xffff_ffff
+        let lower: UInt64 = self.low >> 32 + self.low & 0xffff_ffff
+        return Int(upper + lower)
+    }
 }
 
 extension IPAddress {
