@@ -66,7 +66,10 @@ package struct ClusterBackup: Codable, Sendable {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
             let body: Data = try encoder.encode(self)
-            return Array("\(Self.signature)\(Self.format) \(Digest.sha256Text(body))\n".utf8) + body + Array("\n".utf8)
+            var bytes: [UInt8] = [UInt8]("\(Self.signature)\(Self.format) \(Digest.sha256Text(body))\n".utf8)
+            bytes.append(contentsOf: body)
+            bytes.append(UInt8(ascii: "\n"))
+            return bytes
         }
     }
 
