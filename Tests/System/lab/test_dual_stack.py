@@ -46,7 +46,16 @@ def test_pods_reach_each_other_directly_and_by_cluster_ip(version):
             workloads.assert_source(pods[source], pods[target], (address, PORT), pods[source].address)
 
 
+@pytest.fixture
+def restored_path_mtus():
+    """Large datagrams to NodePorts lower the path MTUs between Nodes until the overlay cannot carry IPv6 (docs/ipv6.md)."""
+    yield
+    for node in NODES:
+        run(node, "ip", "-6", "route", "flush", "cache", "table", "all")
+
+
 @both_families
+@pytest.mark.usefixtures("restored_path_mtus")
 def test_hosts_reach_cluster_ips_and_node_ports(version):
     addresses = {node: internal_ip(get("node", node), version) for node in NODES}
     for source, entry, target in permutations(NODES):
@@ -71,9 +80,7 @@ def test_doctor_tries_both_families():
         node_network.assert_doctor_is_content(host)
     report = kubelab("exec", "c1", "gotunnelctl", "doctor", "--nodes", "--json").output()
     for worker in WORKERS:
-        # With Cilium, earlier tests leave the overlay's MTU as the worker's path MTU.
-        tried = f"bytes to {internal_ip(get('node', worker), 6)} and back, pod [fd00:244:"
-        assert any(f"by IPv6, {size} {tried}" in report for size in (1500, 1450))
+        assert f"by IPv6, 1500 bytes to {internal_ip(get('node', worker), 6)} and back, pod [fd00:244:" in report
 
 
 @pytest.mark.stage(Stage.DISRUPTIVE)
