@@ -23,7 +23,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     private let supervisor: Supervisor
     private let logger: Logger
     private let journal: JournalWriter?
-    private let shutdown = Mutex<(@Sendable () async -> Void)?>(nil)
+    private let shutdown = Live<(@Sendable () async -> Void)?>(nil)
     private let parts = Mutex<(daemon: any DaemonService, admin: AdminSockets)?>(nil)
     private let isInProgress = Atomic<Bool>(false)
 
@@ -46,7 +46,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     /// - Parameter shutdown: starts a graceful shutdown.
     func serve(_ daemon: any DaemonService, admin: AdminSockets, shutdown: @escaping @Sendable () async -> Void) {
         self.parts.withLock { $0 = (daemon, admin) }
-        self.shutdown.withLock { $0 = shutdown }
+        self.shutdown.replace(with: shutdown)
     }
 
     // MARK: AdminLifecycle
@@ -85,7 +85,7 @@ final class UpgradeCoordinator: AdminLifecycle {
         }
         // The new program would not know that it has to stop.
         guard !self.isInProgress.load(ordering: .relaxed) else { throw busy }
-        guard let shutdown = self.shutdown.withLock({ $0 }) else { throw AdminError(409, "the process is still starting") }
+        guard let shutdown = self.shutdown.current else { throw AdminError(409, "the process is still starting") }
         await shutdown()
         return ActionResult("the process is draining and will exit")
     }

@@ -26,7 +26,7 @@ final class AccessEnforcer: Sendable {
     private let directory: ClusterDirectory
     private let logger: Logger
     private let loops: PerLoop<ServerLoop>
-    private let replaceLinkCredentials = Mutex<@Sendable (LinkCredentials) -> Void> { _ in }
+    private let replaceLinkCredentials = Live<@Sendable (LinkCredentials) -> Void> { _ in }
     private let control: any EventLoop
     private let filter = Mutex(RegistryFilter())
 
@@ -45,7 +45,7 @@ final class AccessEnforcer: Sendable {
 
     /// `handler` gives new credentials to the listener, which is made after this object.
     func onCredentials(_ handler: @escaping @Sendable (LinkCredentials) -> Void) {
-        self.replaceLinkCredentials.withLock { $0 = handler }
+        self.replaceLinkCredentials.replace(with: handler)
     }
 
     // MARK: Changes
@@ -59,7 +59,7 @@ final class AccessEnforcer: Sendable {
             self.credentials.replace(with: credentials)
             // Before the handshake knows a new token, or `ClientAccess` would take it for a removed one.
             self.replaceRules()
-            self.replaceLinkCredentials.withLock { $0 }(credentials.links)
+            self.replaceLinkCredentials.current(credentials.links)
             self.proof.replace(tls: credentials.peerTLS, credentials: credentials.peer)
             self.cluster.post(.credentialsChanged)
             self.review(nil)

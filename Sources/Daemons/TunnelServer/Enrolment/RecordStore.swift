@@ -7,10 +7,15 @@ import TunnelWire
 
 /// This server's copy of the cluster's records, which authentication reads without waiting for anything. Shared by all threads.
 final class RecordStore: Sendable {
+    /// A closure that is itself the value of a `Mutex` grows with each access; see `Live`.
+    private struct Observer {
+        let handler: @Sendable (Records) -> Void
+    }
+
     /// Yields after each commit of the cluster.
     let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let state: Mutex<Records>
-    private let observer = Mutex<(@Sendable (Records) -> Void)?>(nil)
+    private let observer = Mutex<Observer?>(nil)
 
     init(_ records: Records) { self.state = Mutex(records) }
 
@@ -30,13 +35,13 @@ final class RecordStore: Sendable {
 
     func replace(with records: Records) {
         self.state.withLock { $0 = records }
-        self.observer.withLock { $0?(self.records) }
+        self.observer.withLock { $0?.handler(self.records) }
     }
 
     /// `handler` gets the present records, and then each later version in order.
     func observe(_ handler: @escaping @Sendable (Records) -> Void) {
         self.observer.withLock {
-            $0 = handler
+            $0 = Observer(handler: handler)
             handler(self.records)
         }
     }

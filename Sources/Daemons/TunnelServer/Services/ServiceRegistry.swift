@@ -1,3 +1,4 @@
+import Daemon
 import Glibc
 import Logging
 import NIOCore
@@ -10,7 +11,7 @@ import Systemd
 final class ServiceRegistry: Sendable {
     let connections = TargetConnections()
     private let services: Mutex<[String: ServiceState]>
-    private let changed: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
+    private let changed = Live<(@Sendable () -> Void)?>(nil)
     private let times = Mutex(CheckTimes())
     private let logger: Logger
 
@@ -20,7 +21,7 @@ final class ServiceRegistry: Sendable {
     }
 
     /// Called, on any thread, when a service becomes healthy or unhealthy or the list changes.
-    func onChange(_ body: @escaping @Sendable () -> Void) { self.changed.withLock { $0 = body } }
+    func onChange(_ body: @escaping @Sendable () -> Void) { self.changed.replace(with: body) }
 
     /// All services by name.
     var snapshot: [ServiceState] {
@@ -54,7 +55,7 @@ final class ServiceRegistry: Sendable {
         Dictionary(settings.map { ($0.name, ServiceState($0)) }, uniquingKeysWith: { first, _ in first })
     }
 
-    private func notify() { self.changed.withLock { $0 }?() }
+    private func notify() { self.changed.current?() }
 
     // MARK: Checks
 
