@@ -37,10 +37,12 @@ class Neighbour:
 
 @dataclass
 class Counts:
+    sent: float
+    """Bytes per packet on the sender's VXLAN device."""
     outer: float
-    """Bytes per packet on the device by which the overlay's packets arrive."""
+    """The same on the device by which the overlay's packets arrive."""
     inner: float
-    """The same on the VXLAN device."""
+    """The same on the receiver's VXLAN device."""
     padded: int
     """UDP packets that have arrived with IPv4 options, or IPv6 destination options."""
 
@@ -52,7 +54,8 @@ class Counts:
         return "udp_gso" if self.outer > MTU else "none"
 
     def __str__(self):
-        return f"{self.outer:.0f} bytes per packet outside VXLAN and {self.inner:.0f} inside, {self.padded} with IP options"
+        return (f"{self.sent:.0f} bytes per packet sent; received: {self.outer:.0f} outside VXLAN and {self.inner:.0f} inside, "
+                f"{self.padded} packets with IP options")
 
 
 def prepare(receiver):
@@ -74,33 +77,54 @@ def _statistics(host, device, direction):
     return counters["bytes"], counters["packets"]
 
 
-def _length_since(before, host, device):
-    size, packets = _statistics(host, device, "rx")
+def _length_since(before, host, device, direction="rx"):
+    size, packets = _statistics(host, device, direction)
     return (size - before[0]) / (packets - before[1])
+
+
+def _add_overlay(w2, receiver, address, port, checksum):
+    """Returns the name of both devices, and the receiver's address in the overlay."""
+    number = next(_numbers)
+    # Like a CNI's. Workers would take a device with another name for a LAN, and dial each other through it.
+    overlay, version = f"vxlan{number}", 6 if ":" in address else 4
+    prefix, length = (f"10.244.{number}.", "24") if version == 4 else (f"fd00:244:{number}::", "64 nodad")
+    own = w2.run(f"ip -{version} -brief address show gotunnel0").split()[2].partition("/")[0]
+    for host, local, remote, near, far in (w2, own, address, 1, 2), (receiver, address, own, 2, 1):
+        # flannel and Calico add permanent neighbours too. ARP gives up after 3 s, and an emulated daemon can take longer.
+        host.run(f"""
+            ip link add {overlay} up address 02:00:00:00:00:0{near} mtu 1350 \\
+                type vxlan id {number} dstport {port} {checksum} local {local} remote {remote}
+            ip address add {prefix}{near}/{length} dev {overlay}
+            ip neighbour add {prefix}{far} lladdr 02:00:00:00:00:0{far} dev {overlay}""")
+    return overlay, f"{prefix}2"
+
+
+def _upload(w2, target, data):
+    """Returns the receiver's SHA-256 of the data."""
+    with hosts.connect(w2.name, target, _UPLOAD_PORT, timeout=300) as connection:
+        # The distributions' default. BBR sends single segments below 1.2 Mbit/s, and a guest can be that slow.
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"cubic")
+        # Limits what TCP sends again when the guest pauses.
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SIZE // 16)
+        connection.sendall(data)
+        connection.shutdown(socket.SHUT_WR)
+        return connection.recv(64).decode()
 
 
 def transfer(w2, receiver, address, port=8472, checksum="udpcsum", device="gotunnel0"):
     """Up and down through a new overlay, whose packets go to `address` and carry its family. Returns the upload's `Counts`."""
-    number = next(_numbers)
-    overlay, version = f"overlay{number}", 6 if ":" in address else 4
-    prefix, length = (f"10.244.{number}.", "24") if version == 4 else (f"fd00:244:{number}::", "64 nodad")
-    own, target = w2.run(f"ip -{version} -brief address show gotunnel0").split()[2].partition("/")[0], f"{prefix}2"
-    add = f"ip link add {overlay} up mtu 1350 type vxlan id {number} dstport {port} {checksum}"
-    w2.run(f"{add} local {own} remote {address}; ip address add {prefix}1/{length} dev {overlay}")
-    receiver.run(f"""{add} local {address} remote {own}; ip address add {prefix}2/{length} dev {overlay}
-        nft reset counter inet options padded""")
+    overlay, target = _add_overlay(w2, receiver, address, port, checksum)
+    receiver.run("nft reset counter inet options padded")
     data = random.randbytes(SIZE)
     digest = hashlib.sha256(data).hexdigest()
 
     sent, arrived = _statistics(w2, overlay, "tx"), _statistics(receiver, device, "rx")
-    with hosts.connect(w2.name, target, _UPLOAD_PORT, timeout=300) as connection:
-        connection.sendall(data)
-        connection.shutdown(socket.SHUT_WR)
-        assert connection.recv(64).decode() == digest
+    assert _upload(w2, target, data) == digest
     padded = json.loads(receiver.run("nft --json list counter inet options padded"))["nftables"][1]["counter"]["packets"]
-    counts = Counts(_length_since(arrived, receiver, device), _length_since((0, 0), receiver, overlay), padded)
+    counts = Counts(_length_since(sent, w2, overlay, "tx"), _length_since(arrived, receiver, device),
+                    _length_since((0, 0), receiver, overlay), padded)
     # Had the large packets been dropped, TCP would have repeated their data in single segments.
-    assert _statistics(w2, overlay, "tx")[0] - sent[0] < 1.5 * SIZE
+    assert _statistics(w2, overlay, "tx")[0] - sent[0] < 1.5 * SIZE, counts
 
     with hosts.connect(w2.name, target, _DOWNLOAD_PORT, timeout=300) as connection, connection.makefile("rb") as reader:
         assert hashlib.sha256(reader.read()).hexdigest() == digest

@@ -26,7 +26,7 @@ PATHS = {"bookworm": ["none"], "trixie": ["udp_gso"], "trixie-backports": ["tunn
 """A later backport may need no padding."""
 FIREWALL = """*filter
 -A INPUT -i gotunnel0 -m conntrack --ctstate INVALID -j DROP
--A INPUT -i overlay+ -m conntrack --ctstate INVALID -j DROP
+-A INPUT -i vxlan+ -m conntrack --ctstate INVALID -j DROP
 -A INPUT -i gotunnel0 -p udp --dport 8472 -j ACCEPT
 -A INPUT -i gotunnel0 -p udp -m multiport --dports 4789,30002 -m addrtype --dst-type LOCAL -j ACCEPT
 -A INPUT -i gotunnel0 -p udp -j DROP
