@@ -92,6 +92,7 @@ FAST = [
     ]),
     Suite("unit", "unit and property tests, fuzz corpora", DEBUG, 1800, [
         Job(swift(PURE, width=4), Load.COMPUTING, name="state machines"),
+        Job(system("fuzz_package"), Load.COMPUTING, name="fuzz package"),
         Job(swift(".", PURE, SOCKETS, SCENARIOS, TEST_KIT, INTEGRATION, width=16), name="others"),
         Job(swift(SOCKETS, KUBECTL, width=4), name="sockets"),
         Job(swift(SCENARIOS, width=4), root=Root.OPTIONAL, name="scenarios"),

@@ -1,0 +1,1 @@
+../../../Sources/Kubernetes/Kubernetes/API/KubeconfigField.swift

@@ -1,0 +1,1 @@
+"""The package in Fuzz/, without the long build that it needs."""
