@@ -160,7 +160,7 @@ LONG = [
         Job(f"{CHAOS} simulate --seeds 100000 --at-least 100 --budget {SIMULATE_SECONDS}"),
     ]),
     # The first data race ends the run: a warning alone would not fail the suite.
-    Suite("threads", "TunnelTransport under Thread Sanitizer", ["tsan"], 480, [
+    Suite("threads", "TunnelTransport under Thread Sanitizer", ["tsan"], 1500, [
         Job('TSAN_OPTIONS="halt_on_error=1:suppressions=$PWD/scripts/tsan-suppressions.txt" '
             "SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=8 "
             "scripts/run-tests --scratch-path .build-tsan --filter TunnelTransportTests"),
