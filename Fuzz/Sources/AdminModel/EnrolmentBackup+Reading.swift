@@ -1,0 +1,1 @@
+../../../Sources/Admin/AdminModel/EnrolmentBackup+Reading.swift
