@@ -16,9 +16,7 @@ import TunnelWire
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        let id = String(decoding: try Golden.bytes("\(release)/installation-id"), as: UTF8.self)
-        let installation = try #require(WireID(id.trimmingCharacters(in: .whitespacesAndNewlines)))
-        let file = ClusterFile(directory: directory, name: "controller-1", installation: installation)
+        let file = ClusterFile(directory: directory, name: "controller-1", installation: try self.installation(of: release))
         let released = Data(try Golden.bytes("\(release)/cluster.state"))
         try released.write(to: URL(filePath: file.path))
         try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: file.path)
@@ -47,11 +45,20 @@ import TunnelWire
                 connections += try input.readDriver().connections.count
                 _ = try input.readGossipChannel()
             case .openings: _ = try input.readConnections()
+            case .clusterState:
+                let file = ClusterFile(directory: "/", name: "controller-1", installation: try self.installation(of: release))
+                let found = try #require(file.load(handedOver: record.payload))
+                #expect(found.state.state.voters.voters.count == 3)
             default: Issue.record("a record of kind 0x\(record.kind) was left over")
             }
         }
         #expect(kinds.isSuperset(of: [.header, .client, .inbound, .outbound]))
         #expect(connections >= 3, "a forward, a mapped port and a relayed stream were open")
+    }
+
+    private func installation(of release: String) throws -> WireID {
+        let id = String(decoding: try Golden.bytes("\(release)/installation-id"), as: UTF8.self)
+        return try #require(WireID(id.trimmingCharacters(in: .whitespacesAndNewlines)))
     }
 
     private func expectRoundTrip<Value: Codable>(_ type: Value.Type, _ record: HandoffRecord) throws {

@@ -1,6 +1,9 @@
+import ctypes
 import json
 import shutil
+import socket
 import time
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -9,12 +12,27 @@ from tunnelkit.namespaces import private_namespaces
 
 from support.processes import supervised
 
-from .recording import CHECKED_AT, MACHINES, RECORDINGS, WORK, Recording
+from .recording import CHECKED_AT, HOST_NAME, MACHINES, RECORDINGS, WORK, Recording
+
+CLONE_NEWUTS = 0x4000000
+
+
+@contextmanager
+def private_host_name(name):
+    libc = ctypes.CDLL(None)
+    with open("/proc/thread-self/ns/uts") as own:
+        if libc.unshare(CLONE_NEWUTS) != 0:
+            pytest.skip("needs permission to make namespaces")
+        try:
+            socket.sethostname(name)
+            yield
+        finally:
+            libc.setns(own.fileno(), CLONE_NEWUTS)
 
 
 @pytest.fixture
 def site(programs):
-    with private_namespaces(), supervised(WORK) as children:
+    with private_namespaces(), private_host_name(HOST_NAME), supervised(WORK) as children:
         MACHINES.mkdir(parents=True)
         yield Recording(programs, children)
 

@@ -21,7 +21,10 @@ from support import GOLDEN
 WORK = Path("/run/golden")
 MACHINES = WORK / "machines"
 PATHS = MACHINES / "paths"
+DUAL_STACK = MACHINES / "dual-stack"
 RECORDINGS = sorted(GOLDEN.glob("*/machines"))
+HOST_NAME = "vm"
+"""`join` stores it, and `leave` takes a machine with another for a clone."""
 RECORDED_AT = 1_767_225_600  # 2026-01-01
 CHECKED_AT = RECORDED_AT + 600
 SSH_PORT, FIXED_PORT, UDP_PORT, API_PORT, ETCD_PORT, PROXY_PORT = 2222, 20022, 20053, 6443, 2379, 1080

@@ -14,6 +14,7 @@ from tunnelkit.network import LOOPBACK, make_certificate
 from support import GOLDEN
 from support.processes import version_of
 
+from .dual_stack import ALLOWED_PORT, BACKUP, LATE, MEMBERS, DualStack
 from .recording import (
     API_PORT,
     CHECKED_AT,
@@ -150,10 +151,38 @@ def record_worker_kinds(site):
     site.children.stop_together(list(WORKERS))
     for name in NEIGHBOUR, EPHEMERAL:
         assert (world[name].state / "direct-links.json").exists()
-    # Stand-ins, which each test makes again.
-    for file in "hosts", "kubectl", "admin.yaml":
-        (PATHS / file).unlink()
+    remove_stand_ins(world)
     return facts
+
+
+def record_dual_stack(site):
+    """The backup has `pod_ports` on, as `init` leaves it. The settings turn it off afterwards, so both forms are stored."""
+    world = DualStack(site.programs, site.children)
+    world.set_up()
+    c1 = world["c1"]
+    world.check_paths()
+    world.start_pod()
+    world.wait_until_host_port_is_open()
+    facts = {
+        "cluster": c1.ctl("status")["cluster"],
+        "addresses": world.node_addresses(),
+        "listeners": world.listeners(),
+        "worker_invitation": c1.invite(LATE),
+        "enrolment": enrolment(c1),
+    }
+    world.must("c1", "backup", BACKUP)
+    world.set_settings(f"kubernetes: {{allow_ports: [{ALLOWED_PORT}], pod_ports: false}}")
+    world.wait("the hostPort is closed", world.is_host_port_closed)
+    site.children.stop_together(list(MEMBERS))
+    remove_stand_ins(world)
+    return facts
+
+
+def remove_stand_ins(world):
+    """Each test makes them again. The next world needs the names of the namespaces."""
+    for file in "hosts", "kubectl", "admin.yaml", "settings.yaml":
+        (world.directory / file).unlink(missing_ok=True)
+    world.remove()
 
 
 def test_record(site, set_clock):
@@ -163,6 +192,7 @@ def test_record(site, set_clock):
     facts["etcd"] = record_etcd(site)
     facts["nodes"] = record_node_network(site)
     facts["paths"] = record_worker_kinds(site)
+    facts["dual_stack"] = record_dual_stack(site)
     site.children.stop_all()
     assert int(run("date", "+%s")) < CHECKED_AT, "the tests would start before the recording has ended"
     # git keeps neither modes nor empty directories.
