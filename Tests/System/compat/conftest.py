@@ -2,10 +2,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from tunnelkit.admin import PROGRAMS
-from tunnelkit.commands import run
 
-from support import ROOT, releases
+from support import releases
 from support.cluster import MixedCluster
 from support.processes import version_of
 
@@ -31,19 +29,13 @@ class Versions:
         """It has no `allow_from`, no direct links, and no dialled, ordinary or ephemeral workers."""
         return self.release in ("0.1.0", "0.2.0", "0.3.0")
 
+    @property
+    def is_before_0_5(self):
+        """It has no lanes, and its node network carries only IPv4."""
+        return releases.is_before(self.release, "0.5.0")
+
     def folder(self, version):
         return self.old if version == "old" else self.new
-
-
-def build_release(version):
-    """A debug build. The folder is kept, so only the first time takes long."""
-    source = ROOT / ".build-compat" / releases.COMMITS[version]
-    if not source.exists():
-        releases.extract_source(version, source)
-    for program in PROGRAMS:
-        if not (source / ".build/debug" / program).exists():
-            run("swift", "build", "--package-path", source, "--disable-index-store", "--product", program, timeout=None)
-    return source / ".build/debug"
 
 
 def pytest_collection_modifyitems(config, items):
@@ -52,8 +44,7 @@ def pytest_collection_modifyitems(config, items):
         if not (marker := item.get_closest_marker("since")):
             return False
         release = item.callspec.params["versions"]
-        order = list(releases.COMMITS)
-        return (version_of(release) if isinstance(release, Path) else release) in order[:order.index(marker.args[0])]
+        return releases.is_before(version_of(release) if isinstance(release, Path) else release, marker.args[0])
 
     deselected = [item for item in items if is_too_old(item)]
     config.hook.pytest_deselected(items=deselected)
@@ -63,7 +54,7 @@ def pytest_collection_modifyitems(config, items):
 @pytest.fixture(
     scope="package", params=releases.given_programs() or list(releases.COMMITS), ids=lambda release: Path(release).name)
 def versions(request, programs):
-    old = request.param if isinstance(request.param, Path) else build_release(request.param)
+    old = request.param if isinstance(request.param, Path) else releases.build(request.param)
     return Versions(old, programs, version_of(old))
 
 

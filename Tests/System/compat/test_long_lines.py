@@ -1,4 +1,4 @@
-"""Busy, long lines between this version and a release, which has no lanes."""
+"""Busy, long lines between this version and a release, which has lanes from 0.5.0 on."""
 
 from contextlib import ExitStack
 
@@ -25,6 +25,44 @@ def transfer(world, *paths):
                 each.progress()
 
 
+def end_direct_links(world):
+    world.set_settings("kubernetes: {direct_links: false}")
+    wait_for("the direct link is gone", lambda: not world.listens("w1") and not world.listens("w2")
+             and not world.is_direct("w1", "w2"))
+
+
+def check_no_lane_to_an_old_end(world, others):
+    dials = count_packets("w1", "postrouting", f"oif eth0 tcp dport {{ {LINK_PORT}, {PORT} }} tcp flags syn")
+    transfer(world, ("w1", "c1"), ("w1", "w2"))
+    assert world.is_direct("w1", "w2")
+    assert dials() == 0
+
+    end_direct_links(world)
+    dials = count_packets("w1", "postrouting", f"oif eth0 tcp dport {LINK_PORT} tcp flags syn")
+    transfer(world, ("w1", "w2"))
+    if others == "new":
+        # The same line and load do open a lane between new ends, and what it carries reaches the old worker.
+        with bulk("w1", world.node("w2")), transfer_from("w1", world.node("w2"), count=1, size=100) as small:
+            wait_for_lane(world, "w2", "c1")
+            small.progress()
+    else:
+        assert (lanes(world, "w1"), lane_packets(world, "w1")) == (0, 0)
+    assert dials() == 0
+
+
+def check_lanes_between_versions(world):
+    with bulk("w1", world.node("w2")), transfer_from("w1", world.node("w2"), count=1, size=100) as small:
+        wait_for_lane(world, "w1", "w2", PORT)
+        small.progress()
+    assert world.is_direct("w1", "w2")
+
+    end_direct_links(world)
+    with bulk("w1", world.node("w2")), transfer_from("w1", world.node("w2"), count=1, size=100) as small:
+        # The two connections of w2 end at c1 too.
+        wait_for_lane(world, "c1", "w1", spares=2)
+        small.progress()
+
+
 @pytest.mark.parametrize(("dialler", "others"), [("new", "old"), ("old", "new")], ids=["new-dials-old", "old-dials-new"])
 @pytest.mark.since("0.4.0")
 def test_transfers_directly_and_relayed(versions, dialler, others):
@@ -46,24 +84,10 @@ def test_transfers_directly_and_relayed(versions, dialler, others):
         with bulk("w1", world.node("w2")):
             world.wait_until_direct("w1", "w2")
 
-        dials = count_packets("w1", "postrouting", f"oif eth0 tcp dport {{ {LINK_PORT}, {PORT} }} tcp flags syn")
-        transfer(world, ("w1", "c1"), ("w1", "w2"))
-        assert world.is_direct("w1", "w2")
-        assert dials() == 0
-
-        world.set_settings("kubernetes: {direct_links: false}")
-        wait_for("the direct link is gone", lambda: not world.listens("w1") and not world.listens("w2")
-                 and not world.is_direct("w1", "w2"))
-        dials = count_packets("w1", "postrouting", f"oif eth0 tcp dport {LINK_PORT} tcp flags syn")
-        transfer(world, ("w1", "w2"))
-        if others == "new":
-            # The same line and load do open a lane between new ends, and what it carries reaches the old worker.
-            with bulk("w1", world.node("w2")), transfer_from("w1", world.node("w2"), count=1, size=100) as small:
-                wait_for_lane(world, "w2", "c1")
-                small.progress()
+        if versions.is_before_0_5:
+            check_no_lane_to_an_old_end(world, others)
         else:
-            assert (lanes(world, "w1"), lane_packets(world, "w1")) == (0, 0)
-        assert dials() == 0
+            check_lanes_between_versions(world)
         for name in kinds:
             assert world[name].admin.counter("gotunnel_protocol_violations_total", required=True) == 0, name
             assert complaints(world.children, name) == [], name

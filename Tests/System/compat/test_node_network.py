@@ -22,7 +22,27 @@ def test_an_overlay_in_every_pairing(versions):
 
 
 @pytest.mark.since("0.4.0")
-def test_ipv6_avoids_old_machines_and_an_upgrade_opens_no_port_to_it(versions):
+def test_ipv6_beside_old_machines_and_an_upgrade_opens_no_port_to_it(versions):
+    (check_ipv6_avoids_old_machines if versions.is_before_0_5 else check_old_machines_carry_ipv6)(versions)
+
+
+def check_old_machines_carry_ipv6(versions):
+    with new_world(versions.new, DualStackWorld) as site:
+        for host in (*SERVERS, *WORKERS):
+            site.start(host, programs=versions.old if host in ("c3", "w2") else versions.new)
+        site.wait_until_whole()
+        before = run("w2", "ss -Hltun6")
+        with transfer_from("w1", site.node("w2", 6), size=60_001) as transfer:
+            for programs in versions.new, versions.old:
+                for host in "c3", "w2":
+                    site.restart(host, programs=programs)
+                    transfer.progress()
+                site.wait_until_whole()
+                assert run("w2", "ss -Hltun6") == before
+                assert ask("w1", site.node("w2", 6), 22) == "ConnectionRefusedError"
+
+
+def check_ipv6_avoids_old_machines(versions):
     with new_world(versions.new, DualStackWorld) as site:
         for host in (*SERVERS, *WORKERS):
             site.start(host, programs=versions.old if host in ("c3", "w2") else versions.new)

@@ -1,4 +1,4 @@
-"""The upgrade playbook of docs/automation.md, with real Ansible, apt and nginx, on six machines with the packages of 0.4.0."""
+"""The upgrade playbook of docs/automation.md, with real Ansible, apt and nginx, on six machines with the latest release."""
 
 import re
 from contextlib import contextmanager
@@ -15,13 +15,11 @@ from packages.repository import new_keyring
 from packages.upgrade import leads_there, show
 from remote.fleet import AS_USER, HOME, installed_machines
 from support import releases
-from support.processes import supervised, temporary_directory, version_of
-
-from .conftest import build_release
+from support.processes import supervised, version_of
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("ansible-playbook", "apt-ftparchive", "gpg", "nft", "nginx", "sshd", "sudo")]
 
-OLD = "0.4.0"
+OLD = releases.LATEST
 CONTROLLERS = {"c1": "203.0.113.11", "c2": "203.0.113.12", "c3": "203.0.113.13"}
 WORKERS = {"w1": "203.0.113.21", "w2": "203.0.113.22", "w3": "203.0.113.23"}
 ALL = [*CONTROLLERS, *WORKERS]
@@ -32,17 +30,8 @@ MAPPED_PORTS = {"w1": 20001, "w2": 20002, "w3": 20003}
 
 @pytest.fixture(scope="module")
 def old_debs():
-    """Made by the release's own scripts."""
-    given = releases.given_programs()
-    matching = [folder for folder in given if version_of(folder) == OLD] if given else [build_release(OLD)]
-    if not matching:
-        pytest.skip(f"GOTUNNEL_RELEASED does not list {OLD}")
-    with temporary_directory() as directory:
-        releases.extract_source(OLD, directory / "source")
-        # The notices come from the checkouts of the programs' build.
-        environment = {"GOTUNNEL_PROGRAMS": matching[0], "VERSION": OLD, "COMPRESSION": "none", "DIST": directory / "debs"}
-        run(directory / "source/scripts/make-deb", "server", "client", env=environment, timeout=600)
-        yield directory / "debs"
+    with releases.debs_of(OLD) as directory:
+        yield directory
 
 
 @pytest.fixture
