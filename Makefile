@@ -139,7 +139,7 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-packages:  ## makes the Debian packages for controllers and workers in ./dist (VERSION=0.5.1)
+packages:  ## makes the Debian packages for controllers and workers in ./dist (VERSION=0.6.1)
 	@$(call release_build,deb,gotunnelctl)
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb server client
 
@@ -151,7 +151,7 @@ tarball:  ## makes a tarball with an installer in ./dist, for other distribution
 	@$(call release_build,,$(packaged))
 	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
-image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.5.0)
+image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.6.0)
 	@$(call release_build,image,gotunnelctl)
 	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
 
