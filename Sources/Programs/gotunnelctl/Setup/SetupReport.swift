@@ -140,6 +140,7 @@ extension SetupReport {
         _ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation, startCommand: String?
     ) async throws -> String {
         warnBeforehand(extra.warnings)
+        if plan.record.kubernetes { warnBeforehand(RouterAdvertisements.warnings) }
         let firewall: [Step] = await firewallSteps(for: plan.firewallNeeds, of: existing)
         try await run(plan.steps(with: extra + ExtraSteps(before: firewall)), on: existing.machine)
         summary.role = existing.role.machine
