@@ -110,12 +110,12 @@ import Testing
 
     @Test(arguments: [
         ("203.0.113.11", nil, "203.0.113.11:17000 203.0.113.11:17000 0.0.0.0:17000"),
-        ("Gw.example.org:7000", "10.0.0.11", "gw.example.org:7000 10.0.0.11:7000 0.0.0.0:7000"),
+        ("Gw.example.org:7000", "10.0.0.11", "gw.example.org:7000 10.0.0.11:7000 [::]:7000"),
         ("203.0.113.11:443", "10.0.0.11:17000", "203.0.113.11:443 10.0.0.11:17000 0.0.0.0:17000"),
         ("2001:db8::1", "[fd00::1]", "[2001:db8::1]:17000 [fd00::1]:17000 [::]:17000"),
-        ("wss://gw.example.org/t", nil, "wss://gw.example.org/t gw.example.org:17000 0.0.0.0:17000"),
+        ("wss://gw.example.org/t", nil, "wss://gw.example.org/t gw.example.org:17000 [::]:17000"),
         ("wss://gw.example.org:8443", "10.0.0.11", "wss://gw.example.org:8443/ 10.0.0.11:17000 0.0.0.0:17000"),
-        (" https://C1.example.org:17001/ ", nil, "c1.example.org:17001 c1.example.org:17001 0.0.0.0:17001"),
+        (" https://C1.example.org:17001/ ", nil, "c1.example.org:17001 c1.example.org:17001 [::]:17001"),
         ("fd00::1:22", "fd00::2:17001", "[fd00::1:22]:17000 [fd00::2]:17001 [::]:17001"),
     ])
     func addressDefaults(advertise: String, peer: String?, expected: String) throws {

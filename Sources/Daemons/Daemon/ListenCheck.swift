@@ -13,6 +13,7 @@ package enum ListenCheck {
     package typealias Listener = (key: String, address: HostPort)
 
     fileprivate static let udpForwards = "client.forwards (UDP)"
+    private static let linkKeys: Set<String> = ["server.addr", "client.listen", "--listen"]
 
     /// Tells the next program where the running one listens: addresses, and the keys that a socket unit overrides.
     static let variable = "GOTUNNEL_LISTENERS"
@@ -37,6 +38,17 @@ package enum ListenCheck {
         }
     }
 
+    /// What a listener for links binds. `init` and `join` write `::` for both families, and the kernel may have only one.
+    package static func host(of address: HostPort) -> String {
+        guard let ip = address.address, ip.isAny, !self.hasIPv6Sockets else { return "\(address.host)" }
+        return "0.0.0.0"
+    }
+
+    private static var hasIPv6Sockets: Bool {
+        let descriptor: CInt = socket(AF_INET6, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        return descriptor >= 0 ? close(descriptor) == 0 : errno != EAFNOSUPPORT
+    }
+
     private static func numeric(_ address: HostPort) -> HostPort {
         let resolved = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
         return resolved?.ipAddress.flatMap { Host($0) }.flatMap { HostPort(host: $0, port: address.port) } ?? address
@@ -45,7 +57,8 @@ package enum ListenCheck {
     private static func probe(_ listener: Listener, withPort: Bool) throws {
         let problem = "\(listener.key): cannot listen on \(listener.address)"
         let port = withPort ? listener.address.port : 0
-        guard let address = try? SocketAddress.makeAddressResolvingHost(listener.address.host.description, port: port) else {
+        let host: String = self.linkKeys.contains(listener.key) ? self.host(of: listener.address) : "\(listener.address.host)"
+        guard let address = try? SocketAddress.makeAddressResolvingHost(host, port: port) else {
             throw StartupError("\(problem): the name cannot be resolved; fix it, or use an IP address", .configuration)
         }
         let type = listener.key == self.udpForwards ? SOCK_DGRAM : SOCK_STREAM

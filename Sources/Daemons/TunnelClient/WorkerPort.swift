@@ -147,15 +147,9 @@ package final class WorkerPort: LinkHost {
         }
     }
 
-    private static var hasIPv6Sockets: Bool {
-        let descriptor: CInt = socket(AF_INET6, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        return descriptor >= 0 ? Glibc.close(descriptor) == 0 : errno != EAFNOSUPPORT
-    }
-
     private func bind() -> EventLoopFuture<any Channel> {
         let eventLoop: any EventLoop = self.environment.eventLoop
-        // `join` writes `::`, and the kernel may have lost IPv6 since.
-        let host: String = self.address.address?.isAny == true && !Self.hasIPv6Sockets ? "0.0.0.0" : "\(self.address.host)"
+        let host: String = ListenCheck.host(of: self.address)
         do {
             var rng = SystemRandomNumberGenerator()
             let certificate: ServerCertificate = try .ephemeral(name: Self.party.name)

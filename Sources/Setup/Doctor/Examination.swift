@@ -65,8 +65,9 @@ package struct Examination: Sendable {
             (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
 
         var findings = [DaemonDiagnosis.daemon(daemon)]
-        findings += await ServerDiagnosis(servers: servers, own: (daemon.server?.name ?? settings.name, daemon.server?.cluster))
-            .findings
+        findings += await ServerDiagnosis(
+            servers: servers, own: (daemon.server?.name ?? settings.name, daemon.server?.cluster), listener: settings.address
+        ).findings
         findings += self.host(daemon, settings.congestionControl, settings.stateDirectory, clientLimit: settings.limits.clients)
         findings += QuorumDiagnosis.findings(daemon, configuredEngine: settings.cluster?.engine ?? .embedded)
         findings += PolicyDiagnosis.findings(daemon)

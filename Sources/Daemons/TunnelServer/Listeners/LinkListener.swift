@@ -29,7 +29,7 @@ final class LinkListener: Sendable {
     var isActivated: Bool { self.state.withLock { $0.isActivated } }
 
     func start(at address: HostPort, inherited: InheritedSockets?, group: MultiThreadedEventLoopGroup) async throws {
-        let host = address.host.description
+        let host: String = ListenCheck.host(of: address)
         let resolved = try? await NameResolver.ofTargets.resolve(host: host, port: address.port, on: group.next()).get()
         let socket = inherited?.take(.link, at: resolved?.first)
         do {

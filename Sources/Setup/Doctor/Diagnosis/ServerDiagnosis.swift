@@ -10,6 +10,8 @@ struct ServerDiagnosis {
 
     /// The servers that a client has heard of at each address.
     var names: [HostPort: Set<String>] = [:]
+    /// `server.addr` of this machine's server.
+    var listener: HostPort?
     /// Seconds. Invitations last an hour, and certificates and Kubernetes tokens are valid from about when they are issued.
     private static let clockTolerance = (warning: 2.0, fault: 60.0)
 
@@ -19,6 +21,8 @@ struct ServerDiagnosis {
         var kind: ServerTarget.Kind
         var label: String
         var isProxied: Bool
+        /// The address is a name's AAAA record.
+        var isIPv6Record: Bool
         /// What it means if this address does not work.
         var severity: Finding.Status
 
@@ -41,7 +45,7 @@ struct ServerDiagnosis {
             guard server.target.kind == .unlisted else { return nil }
             return Finding(.port, .skipped, about: "\(address)", "no answer, but the cluster does not list this address")
         }
-        return ServerDiagnosis(servers: self.servers.filter { excuse($0) == nil }, own: self.own)
+        return ServerDiagnosis(servers: self.servers.filter { excuse($0) == nil }, own: self.own, listener: self.listener)
             .findings(besides: self.servers.compactMap(excuse))
     }
 
@@ -52,7 +56,7 @@ struct ServerDiagnosis {
         let isAlone = self.servers.allSatisfy(\.target.kind.isOwn)
         let none = isAlone ? "there is no other server" : "needs a handshake with \(self.own == nil ? "a" : "another") server"
         let checks: [(Finding.Check, [Finding])] = [
-            (.port, subjects.map(Self.port) + self.servers.compactMap(Self.bypass) + gone),
+            (.port, subjects.map { self.unservedRecord($0) ?? Self.port($0) } + self.servers.compactMap(Self.bypass) + gone),
             (.identity, subjects.compactMap { self.identity($0, among: answering) }),
             (.clock, others.compactMap(Self.clock)),
             (.mtu, subjects.compactMap(Self.mtu)),
@@ -70,7 +74,7 @@ struct ServerDiagnosis {
                 endpoint: endpoint, kind: server.target.kind,
                 label: "\(server.target.address)" + (isName ? " (\(endpoint.address.host))" : "")
                     + (server.proxy.map { " via \($0)" } ?? ""),
-                isProxied: server.proxy != nil,
+                isProxied: server.proxy != nil, isIPv6Record: isName && endpoint.address.address?.isIPv6 ?? false,
                 severity: isServed && endpoint.outcome.identity == nil ? .warning : server.target.kind.severity)
         }
     }
@@ -92,6 +96,20 @@ struct ServerDiagnosis {
                 .port, .warning, about: "\(server.target.address)", "answers directly, but not via \($0) from the environment",
                 remedy: "add the server to NO_PROXY, or set client.proxy to none")
         }
+    }
+
+    private func unservedRecord(_ subject: Subject) -> Finding? {
+        guard subject.isIPv6Record, subject.endpoint.isSilent else { return nil }
+        func remedy(port: Int) -> String { "run gotunnelctl readdress --listen '[::]:\(port)'" }
+        if subject.kind == .advertised, let listener, let address = listener.address, !address.isIPv6 {
+            return subject.finding(
+                .port, .warning, "nobody listens at this AAAA record: server.addr is \(listener), which is only IPv4",
+                remedy: "\(remedy(port: listener.port)), or remove the record")
+        }
+        guard !subject.kind.isOwn, case .connectionRefused = subject.endpoint.outcome else { return nil }
+        return subject.finding(
+            .port, subject.severity, "connection refused: nobody listens at this AAAA record",
+            remedy: "start gotunnel-server there; if it runs, \(remedy(port: subject.endpoint.address.port)) there")
     }
 
     private static func port(_ subject: Subject) -> Finding {

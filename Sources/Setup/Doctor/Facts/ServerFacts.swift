@@ -76,6 +76,14 @@ struct ServerFacts: Sendable {
         var packetLimit: Int?
         /// Some connections were answered and others stalled, whatever the size of their packets.
         var isErratic = false
+
+        /// Nothing accepts a connection there.
+        var isSilent: Bool {
+            switch self.outcome {
+            case .connectionRefused, .unreachable: true
+            default: false
+            }
+        }
     }
 
     var target: ServerTarget
@@ -87,15 +95,7 @@ struct ServerFacts: Sendable {
     var bypassedProxy: ProxyURL?
     var endpoints: [Endpoint] = []
 
-    /// Nothing accepts a connection there.
-    var isSilent: Bool {
-        self.endpoints.allSatisfy {
-            switch $0.outcome {
-            case .connectionRefused, .unreachable: true
-            default: false
-            }
-        }
-    }
+    var isSilent: Bool { self.endpoints.allSatisfy(\.isSilent) }
 
     var isServed: Bool { self.endpoints.contains { $0.outcome.identity != nil } }
 }

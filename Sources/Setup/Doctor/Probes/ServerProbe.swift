@@ -42,7 +42,9 @@ struct ServerProbe: Sendable {
         if let proxy {
             return ServerFacts(target: target, proxy: proxy, endpoints: [await self.examine(target.address, as: target.kind)])
         }
-        return switch await Lookup.addresses(of: target.address, by: .ofServers, timeout: self.timeout) {
+        // Workers may have an address family that this machine lacks, and `ofServers` leaves that out.
+        let resolver: NameResolver = target.kind == .advertised ? .ofTargets : .ofServers
+        return switch await Lookup.addresses(of: target.address, by: resolver, timeout: self.timeout) {
         case .failure(let failure): ServerFacts(target: target, lookupFailure: failure.description)
         case .success(let addresses):
             ServerFacts(target: target, endpoints: await addresses.concurrentMap { await self.examine($0, as: target.kind) })

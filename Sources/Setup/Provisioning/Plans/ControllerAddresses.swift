@@ -9,6 +9,9 @@ package struct ControllerAddresses: Sendable, Equatable {
         package var advertise: [String]
         package var peer: String?
         package var listen: String?
+        /// Whether a DNS name makes it listen on IPv6 too. Nil in a record from before version 0.6.0, so that repeating a command
+        /// after an upgrade opens nothing.
+        var namesHaveIPv6: Bool? = true
 
         package init(advertise: [String], peer: String? = nil, listen: String? = nil) {
             self.advertise = advertise
@@ -53,7 +56,9 @@ package struct ControllerAddresses: Sendable, Equatable {
     package init(_ given: Options, earlier: Options? = nil) throws(SetupError) {
         let advertise = given.advertise.isEmpty ? earlier?.advertise ?? [] : given.advertise
         let (peer, listen) = (given.peer ?? earlier?.peer, given.listen ?? earlier?.listen)
-        options = Options(advertise: advertise, peer: peer, listen: listen)
+        var options = Options(advertise: advertise, peer: peer, listen: listen)
+        options.namesHaveIPv6 = earlier?.advertise == advertise ? earlier?.namesHaveIPv6 : given.namesHaveIPv6
+        self.options = options
         let keys = [
             ("advertise", !given.advertise.isEmpty), ("cluster.advertise", given.peer != nil), ("addr", given.listen != nil),
         ]
@@ -77,7 +82,7 @@ package struct ControllerAddresses: Sendable, Equatable {
         let outerPort: Int = direct.first?.port ?? Self.defaultPort
         let ownPort: Int = try Self.parse(listen ?? "0.0.0.0", option: "--listen", .listener, port: outerPort).port
         self.peer = try Self.reachable(peer ?? fallback, option: "--peer-address", port: ownPort)
-        let usesIPv6 = (direct + [self.peer]).contains { IPAddress($0.host.description)?.isIPv6 == true }
+        let usesIPv6: Bool = (direct + [self.peer]).contains { $0.address?.isIPv6 ?? options.namesHaveIPv6 ?? false }
         self.listen = try Self.parse(listen ?? (usesIPv6 ? "::" : "0.0.0.0"), option: "--listen", .listener, port: self.peer.port)
     }
 

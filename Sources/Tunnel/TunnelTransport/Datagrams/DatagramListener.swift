@@ -93,7 +93,7 @@ package final class DatagramListener {
 
 extension SocketAddress {
     /// The IPv4 address if this is one in IPv6 form, as a dual-stack socket reports it.
-    fileprivate var unmapped: SocketAddress {
+    var unmapped: SocketAddress {
         guard case .v6(let v6) = self else { return self }
         let words = v6.address.sin6_addr.__in6_u.__u6_addr32
         guard (words.0, words.1, words.2) == (0, 0, UInt32(0xFFFF).bigEndian) else { return self }

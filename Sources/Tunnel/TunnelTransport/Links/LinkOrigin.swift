@@ -32,7 +32,7 @@ extension Channel {
     /// Call on the event loop.
     var linkOrigin: LinkOrigin {
         (try? self.pipeline.syncOperations.handler(type: OriginHandler.self))?.origin
-            ?? LinkOrigin(source: self.remoteAddress, carrier: .tcp)
+            ?? LinkOrigin(source: self.remoteAddress?.unmapped, carrier: .tcp)
     }
 
     /// Delivers bytes of the link that were unwrapped earlier. Call on the event loop.
