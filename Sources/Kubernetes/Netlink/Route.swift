@@ -18,6 +18,10 @@ package struct Route: Hashable, Sendable {
     package var source: IPAddress?
     /// The flag `onlink`: the gateway need not be in a subnet of the interface. Only in a route that was read.
     var isOnLink: Bool = false
+    /// The interfaces of all next hops; empty unless it sends packets out. Only in a route that was read.
+    package internal(set) var exits: [UInt32] = []
+    /// Whether it comes from an IPv6 router advertisement. Only in a route that was read.
+    package internal(set) var isAdvertised: Bool = false
 
     package init(
         destination: CIDR, table: UInt32, metric: UInt32 = 0, isLocal: Bool = false, interface: UInt32? = nil,
@@ -34,12 +38,13 @@ package struct Route: Hashable, Sendable {
     }
 
     package static let mainTable = RT_TABLE_MAIN.rawValue
+    package static let localTable: UInt32 = RT_TABLE_LOCAL.rawValue
     private static let headerLength = MemoryLayout<rtmsg>.size
 
     /// A new route has the protocol `kernel`, because systemd-networkd deletes all other routes and rules that it does not know.
-    /// A deletion matches any protocol.
+    /// A deletion matches any protocol and scope.
     package func message(_ type: Int, flags: CInt = 0) -> NetlinkMessage {
-        let scope = self.isLocal ? RT_SCOPE_HOST : self.gateways.isEmpty ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
+        let scope: rt_scope_t = type == RTM_NEWROUTE ? self.scope : RT_SCOPE_NOWHERE
         let header: [UInt8] = [
             AddressFamily(self.destination.network).code, UInt8(self.destination.length), 0, 0, 0,
             UInt8(type == RTM_NEWROUTE ? RTPROT_KERNEL : RTPROT_UNSPEC),
@@ -52,6 +57,23 @@ package struct Route: Hashable, Sendable {
             self.gateways.first.map { .init(RTA_GATEWAY, $0.bytes) }, self.source.map { .init(RTA_PREFSRC, $0.bytes) },
         ]
         return NetlinkMessage(type: UInt16(type), flags: flags, header: header, attributes: attributes.compactMap(\.self))
+    }
+
+    /// With a default route of the scope `link`, the kernel would take any other route's gateway for a neighbour there.
+    private var scope: rt_scope_t {
+        if self.isLocal { return RT_SCOPE_HOST }
+        return self.gateways.isEmpty && self.destination.length > 0 ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
+    }
+
+    /// A route that was read, as it was added: without what the kernel derives, also from a nexthop object.
+    package var asAdded: Route {
+        var route: Route = self
+        route.exits = []
+        if route.nextHop != nil {
+            route.interface = nil
+            route.gateways = []
+        }
+        return route
     }
 
     package static func all(
@@ -86,6 +108,17 @@ package struct Route: Hashable, Sendable {
     package static func lookUp(
         _ address: IPAddress, _ flow: Flow = Flow(), showsEntry: Bool = false
     ) throws(KernelError) -> Route? {
+        let answers = try NetlinkSocket(NETLINK_ROUTE).exchange([Self.request(address, flow, showsEntry: showsEntry)])
+        return answers.first { $0.code == nil }.flatMap { Route($0.body, AddressFamily(address)) }
+    }
+
+    /// Whether a route of the type `unreachable`, `prohibit` or `blackhole` ends the lookup, so that no later rule applies.
+    package static func isBlocked(_ address: IPAddress, _ flow: Flow) throws(KernelError) -> Bool {
+        let code: CInt = try NetlinkSocket(NETLINK_ROUTE).request(Self.request(address, flow, showsEntry: false))
+        return [EHOSTUNREACH, EACCES, EINVAL].contains(code)
+    }
+
+    private static func request(_ address: IPAddress, _ flow: Flow, showsEntry: Bool) -> NetlinkMessage {
         let family = AddressFamily(address)
         var header = Self.header(family, length: 8 * family.addressLength)
         var attributes: [NetlinkAttribute] = [.init(RTA_DST, address.bytes), .init(RTA_MARK, .host(flow.mark))]
@@ -98,8 +131,7 @@ package struct Route: Hashable, Sendable {
         }
         let flags: CInt = (showsEntry ? RTM_F_FIB_MATCH : 0) | (family == .ipv4 ? RTM_F_LOOKUP_TABLE : 0)
         header.replaceSubrange(8..., with: [UInt8].host(flags))
-        let request = NetlinkMessage(type: UInt16(RTM_GETROUTE), header: header, attributes: attributes)
-        return try NetlinkSocket(NETLINK_ROUTE).exchange([request]).first { $0.code == nil }.flatMap { Route($0.body, family) }
+        return NetlinkMessage(type: UInt16(RTM_GETROUTE), header: header, attributes: attributes)
     }
 
     private static func header(_ family: AddressFamily, length: Int = 0) -> [UInt8] {
@@ -112,8 +144,8 @@ extension Route {
         let (header, attributes) = (Array(body.prefix(Self.headerLength)), NetlinkAttributes(body.dropFirst(Self.headerLength)))
         guard header.count == Self.headerLength, header[0] == family.code else { return nil }
         let address = { (bytes: ArraySlice<UInt8>?) in bytes.flatMap { IPAddress(packed: $0) } }
-        let hops = NetlinkAttributes.records(in: attributes[RTA_MULTIPATH] ?? [])
-            .map { NetlinkAttributes($0.dropFirst(MemoryLayout<rtnexthop>.size)) }
+        let paths = NetlinkAttributes.records(in: attributes[RTA_MULTIPATH] ?? [])
+        let hops = paths.map { NetlinkAttributes($0.dropFirst(MemoryLayout<rtnexthop>.size)) }
         self.init(
             destination: address(attributes[RTA_DST]).map { CIDR(around: $0, length: Int(header[1])) } ?? family.everything,
             table: attributes[RTA_TABLE]?.integer(UInt32.self) ?? 0, metric: attributes[RTA_PRIORITY]?.integer(UInt32.self) ?? 0,
@@ -121,5 +153,9 @@ extension Route {
             gateways: ([attributes] + hops).compactMap { address($0[RTA_GATEWAY]) }, source: address(attributes[RTA_PREFSRC]),
             isOnLink: body.dropFirst(8).integer(CInt.self) & RTNH_F_ONLINK != 0)
         self.nextHop = attributes[RTA_NH_ID]?.integer(UInt32.self)
+        self.isAdvertised = header[5] == RTPROT_RA
+        guard header[7] == RTN_UNICAST else { return }
+        self.exits = paths.map { $0.dropFirst(4).integer(UInt32.self) }
+        if let interface { self.exits.append(interface) }
     }
 }

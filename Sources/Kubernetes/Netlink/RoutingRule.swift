@@ -8,6 +8,8 @@ package struct RoutingRule: Hashable, Sendable {
         /// Continues at the rule with this priority.
         case goto(UInt32)
         case nothing
+        /// The lookup fails as it does behind the last rule.
+        case unreachable
         case other
     }
 
@@ -63,6 +65,8 @@ package struct RoutingRule: Hashable, Sendable {
         } else if case .goto(let target) = self.action {
             action = FR_ACT_GOTO
             attributes.append(.init(FRA_GOTO, .host(target)))
+        } else if self.action == .unreachable {
+            action = FR_ACT_UNREACHABLE
         }
         if self.mask != 0 { attributes += [.init(FRA_FWMARK, .host(self.mark)), .init(FRA_FWMASK, .host(self.mask))] }
         if let source { attributes.append(.init(FRA_SRC, source.network.bytes)) }
@@ -99,6 +103,7 @@ package struct RoutingRule: Hashable, Sendable {
             case FR_ACT_TO_TBL: .lookUp(table: number(FRA_TABLE))
             case FR_ACT_GOTO: .goto(number(FRA_GOTO))
             case FR_ACT_NOP: .nothing
+            case FR_ACT_UNREACHABLE: .unreachable
             default: .other
             }
         func range(_ type: Int, length: Int) -> CIDR? {

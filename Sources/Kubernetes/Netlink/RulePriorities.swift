@@ -11,17 +11,19 @@ package struct RulePriorities: Sendable, Equatable {
     package var lookups: UInt32 { self.interception + 2 }
     package var end: UInt32 { self.interception + 3 }
 
+    /// The last three that there are, for what must come behind every other program's rules.
+    package static let lastResort: ClosedRange<UInt32> = (.max - 2)...(.max)
+
     private static let count: UInt32 = 4
-    private static let localTable: UInt32 = 255
 
     package init() {}
 
-    /// - Parameter table: the first of the daemon's three routing tables.
+    /// - Parameter table: the first of the daemon's routing tables.
     package init(among rules: [RoutingRule], table: UInt32) {
         let foreign = rules.filter { !Self.isOwn($0, tables: table...(table + 2)) && !Self.isSourceRule($0) }
         let taken = Set(foreign.map(\.priority))
         // A rule for a mark applies only to its own program's packets.
-        let rivals = foreign.filter { ($0.mask == 0 || $0.isInverted) && $0.table != Self.localTable }.map(\.priority)
+        let rivals = foreign.filter { ($0.mask == 0 || $0.isInverted) && $0.table != Route.localTable }.map(\.priority)
         for rival in rivals.sorted() where rival > Self.count && rival <= self.end {
             let starts = (1...(rival - Self.count)).reversed()
             guard let start = starts.first(where: { taken.isDisjoint(with: $0..<($0 + Self.count)) }) else { continue }
@@ -36,7 +38,12 @@ package struct RulePriorities: Sendable, Equatable {
     }
 
     package static func isOwn(_ rule: RoutingRule, tables: ClosedRange<UInt32>) -> Bool {
-        guard rule.isProtected, rule.priority <= RulePriorities().end else { return false }
-        return rule.table.map(tables.contains) ?? (rule.action != .other)
+        guard rule.isProtected else { return false }
+        guard rule.priority <= RulePriorities().end else { return Self.lastResort.contains(rule.priority) }
+        return switch rule.action {
+        case .lookUp(let table): tables.contains(table)
+        case .goto, .nothing: true
+        case .unreachable, .other: false
+        }
     }
 }

@@ -51,8 +51,8 @@ extension Ruleset.Chain {
 extension Ruleset.NamedSet {
     /// So that the list fits into one attribute.
     private static let elementsPerMessage = 1_000
-    private static let countedPortLimit: Int = 64
-    private static let countedPortMilliseconds: UInt64 = 600_000
+    private static let dynamicLimit: Int = 64
+    private static let dynamicMilliseconds: UInt64 = 600_000
 
     /// The set has no user data. That is where nft keeps the notes whose newer forms crash its older versions.
     fileprivate func messages(table: String, id: Int) -> [NetlinkMessage] {
@@ -63,6 +63,7 @@ extension Ruleset.NamedSet {
             case .ranges(let ranges):
                 (address, self.family.addressLength, NFT_SET_INTERVAL.rawValue, Self.intervals(of: ranges).flatMap(Self.elements))
             case .countedPorts: (port, 2, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
+            case .learnedAddresses: (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
             case .endpoints(let endpoints):
                 (
                     address << 6 | port, self.family.addressLength + 4, 0,
@@ -73,9 +74,9 @@ extension Ruleset.NamedSet {
             .init(NFTA_SET_NAME, .text(self.name)), .init(NFTA_SET_ID, .network(id)), .init(NFTA_SET_FLAGS, .network(flags)),
             .init(NFTA_SET_KEY_TYPE, .network(type)), .init(NFTA_SET_KEY_LEN, .network(length)),
         ]
-        if self.elements == .countedPorts {
-            definition.append(.init(NFTA_SET_TIMEOUT, .host(Self.countedPortMilliseconds.bigEndian)))
-            definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(Self.countedPortLimit))]))
+        if self.count == nil {
+            definition.append(.init(NFTA_SET_TIMEOUT, .host(Self.dynamicMilliseconds.bigEndian)))
+            definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(Self.dynamicLimit))]))
         }
         var messages = [NetlinkMessage.nftables(NFT_MSG_NEWSET, of: table, definition)]
         for start in stride(from: 0, to: elements.count, by: Self.elementsPerMessage) {

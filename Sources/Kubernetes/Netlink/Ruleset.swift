@@ -40,6 +40,8 @@ package struct Ruleset: Sendable, Equatable {
             case endpoints([HostPort])
             /// Ports with a counter each, which rules add and the kernel expires.
             case countedPorts
+            /// Addresses that rules add and the kernel expires.
+            case learnedAddresses
         }
 
         package var name: String
@@ -64,12 +66,18 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .countedPorts
         }
 
+        package init(learningAddresses name: String, _ family: AddressFamily) {
+            self.name = "\(name)_\(family.keyword)"
+            self.family = family
+            self.elements = .learnedAddresses
+        }
+
         /// Nil if the kernel fills it.
         package var count: Int? {
             switch self.elements {
             case .ranges(let ranges): ranges.count
             case .endpoints(let endpoints): endpoints.count
-            case .countedPorts: nil
+            case .countedPorts, .learnedAddresses: nil
             }
         }
 
@@ -79,7 +87,7 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges
             case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
-            case .countedPorts: []
+            case .countedPorts, .learnedAddresses: []
             }
         }
     }
@@ -132,20 +140,29 @@ package enum Statement: Equatable, Sendable {
     /// A TCP packet that cannot open a connection.
     case tcpAcknowledgement
     case mark(UInt32)
+    /// The bits of the mark that are in the mask have this value.
+    case markBits(UInt32, mask: UInt32)
     /// The packet travels from the initiator of a connection with this conntrack mark.
     case connectionMark(UInt32)
     case transparentSocket
+    /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
+    case boundSocket
 
     case setMark(UInt32)
     /// The same, but the bits of `keeping` stay as they are.
     case mergeMark(UInt32, keeping: UInt32)
     case countDestinationPort(in: Ruleset.NamedSet)
+    case countOriginalDestinationPort(in: Ruleset.NamedSet)
+    /// Adds the destination that the connection had before DNAT.
+    case learnOriginalDestination(in: Ruleset.NamedSet)
     case setConnectionMark(UInt32)
     /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
     case tproxy(AddressFamily, port: Int)
     case masquerade
     /// Rewrites the source to this address.
     case sourceNAT(IPAddress)
+    /// A DNAT that changes nothing. A connection gets only one, so it keeps later rules from rewriting the destination.
+    case keepDestination(AddressFamily)
     /// Rewrites the destination to the address of the input interface.
     case redirect
     /// Answers TCP with a reset, and anything else with "port unreachable".

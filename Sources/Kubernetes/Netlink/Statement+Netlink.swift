@@ -10,11 +10,7 @@ extension Statement {
         case .source(let set): Self.lookup(in: set, isSource: true)
         case .destinationPort(let ports):
             [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2)] + Self.isWithin(ports)
-        case .originalDestinationPort(let ports):
-            [
-                .expression(
-                    "ct", .init(NFTA_CT_KEY, .network(NFT_CT_PROTO_DST)), .register(NFTA_CT_DREG), .init(NFTA_CT_DIRECTION, [0]))
-            ] + Self.isWithin(ports)
+        case .originalDestinationPort(let ports): [.tuple(NFT_CT_PROTO_DST)] + Self.isWithin(ports)
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
@@ -23,10 +19,7 @@ extension Statement {
         case .answeredAt(let set, let isReply):
             [
                 .conntrack(NFT_CT_DIRECTION), .equals([isReply ? 1 : 0]),
-                .expression(
-                    "ct", .init(NFTA_CT_KEY, .network(set.family == .ipv4 ? NFT_CT_DST_IP : NFT_CT_DST_IP6)),
-                    .register(NFTA_CT_DREG),
-                    .init(NFTA_CT_DIRECTION, [isReply ? 0 : 1])),
+                .tuple(set.family.conntrackDestination, isReply: !isReply),
                 .lookup(set),
             ]
         case .untracked: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x40)))
@@ -35,23 +28,18 @@ extension Statement {
         // The flags ACK and RST. A listener never accepts a segment that has either.
         case .tcpAcknowledgement: [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 13, length: 1)] + Self.hasAny(of: [0x10 | 0x04])
         case .mark(let mark): [.meta(NFT_META_MARK), .equals(.host(mark))]
+        case .markBits(let bits, let mask):
+            [.meta(NFT_META_MARK), .bitwise(and: .host(mask), xor: .host(UInt32(0))), .equals(.host(bits & mask))]
         case .connectionMark(let mark):
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_MARK), .equals(.host(mark))]
-        case .transparentSocket:
-            [
-                .expression("socket", .init(NFTA_SOCKET_KEY, .network(NFT_SOCKET_TRANSPARENT)), .register(NFTA_SOCKET_DREG)),
-                .equals([1]),
-            ]
+        case .transparentSocket: [.socket(NFT_SOCKET_TRANSPARENT), .equals([1])]
+        case .boundSocket: [.socket(NFT_SOCKET_WILDCARD), .equals([0])]
         case .setMark(let mark): [.immediate(.host(mark)), .meta(NFT_META_MARK, NFTA_META_SREG)]
         case .mergeMark(let mark, let kept):
             [.meta(NFT_META_MARK), .bitwise(and: .host(kept), xor: .host(mark & ~kept)), .meta(NFT_META_MARK, NFTA_META_SREG)]
-        case .countDestinationPort(let set):
-            [
-                .payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2),
-                .expression(
-                    "dynset", .init(NFTA_DYNSET_SET_NAME, .text(set.name)), .init(NFTA_DYNSET_OP, .network(NFT_DYNSET_OP_UPDATE)),
-                    .register(NFTA_DYNSET_SREG_KEY), .init(NFTA_DYNSET_EXPR, nesting: [.init(NFTA_EXPR_NAME, .text("counter"))])),
-            ]
+        case .countDestinationPort(let set): [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2), .update(set)]
+        case .countOriginalDestinationPort(let set): [.tuple(NFT_CT_PROTO_DST), .update(set)]
+        case .learnOriginalDestination(let set): [.tuple(set.family.conntrackDestination), .update(set)]
         case .setConnectionMark(let mark): [.immediate(.host(mark)), .conntrack(NFT_CT_MARK, NFTA_CT_SREG)]
         case .tproxy(let family, let port):
             [
@@ -62,14 +50,8 @@ extension Statement {
             ]
         case .counter: [.expression("counter")]
         case .masquerade: [.expression("masq")]
-        case .sourceNAT(let address):
-            [
-                .immediate(address.bytes),
-                .expression(
-                    "nat", .init(NFTA_NAT_TYPE, .network(NFT_NAT_SNAT)),
-                    .init(NFTA_NAT_FAMILY, .network(AddressFamily(address).code)),
-                    .register(NFTA_NAT_REG_ADDR_MIN)),
-            ]
+        case .sourceNAT(let address): [.immediate(address.bytes), .nat(NFT_NAT_SNAT, AddressFamily(address))]
+        case .keepDestination(let family): [.address(family, isSource: false), .nat(NFT_NAT_DNAT, family)]
         case .redirect: [.expression("redir")]
         case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
         case .reject: [.reject(NFT_REJECT_ICMPX_PORT_UNREACH)]
@@ -99,10 +81,10 @@ extension Statement {
     }
 
     private static func lookup(in set: Ruleset.NamedSet, isSource: Bool) -> [NetlinkAttribute] {
-        let (isIPv4, length) = (set.family == .ipv4, set.family.addressLength)
+        let isIPv4: Bool = set.family == .ipv4
         var expressions: [NetlinkAttribute] = [
             .meta(NFT_META_NFPROTO), .equals([set.family.code]),
-            .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: (isIPv4 ? 12 : 8) + (isSource ? 0 : length), length: length),
+            .address(set.family, isSource: isSource),
         ]
         if case .endpoints = set.elements {
             // The key is the address and then the port, in consecutive registers.
@@ -112,9 +94,17 @@ extension Statement {
     }
 }
 
+extension AddressFamily {
+    fileprivate var conntrackDestination: nft_ct_keys { self == .ipv4 ? NFT_CT_DST_IP : NFT_CT_DST_IP6 }
+}
+
 /// The expressions use register 1 unless they name another.
 extension NetlinkAttribute {
     fileprivate static func expression(_ name: String, _ attributes: NetlinkAttribute...) -> Self {
+        .expression(name, attributes: attributes)
+    }
+
+    private static func expression(_ name: String, attributes: [NetlinkAttribute]) -> Self {
         .init(NFTA_LIST_ELEM, nesting: [.init(NFTA_EXPR_NAME, .text(name)), .init(NFTA_EXPR_DATA, nesting: attributes)])
     }
 
@@ -130,6 +120,39 @@ extension NetlinkAttribute {
 
     fileprivate static func lookup(_ set: Ruleset.NamedSet) -> Self {
         .expression("lookup", .init(NFTA_LOOKUP_SET, .text(set.name)), .register(NFTA_LOOKUP_SREG))
+    }
+
+    /// Adds an element to the set, or restarts its timeout.
+    fileprivate static func update(_ set: Ruleset.NamedSet) -> Self {
+        var attributes: [NetlinkAttribute] = [
+            .init(NFTA_DYNSET_SET_NAME, .text(set.name)), .init(NFTA_DYNSET_OP, .network(NFT_DYNSET_OP_UPDATE)),
+            .register(NFTA_DYNSET_SREG_KEY),
+        ]
+        if set.elements == .countedPorts {
+            attributes.append(.init(NFTA_DYNSET_EXPR, nesting: [.init(NFTA_EXPR_NAME, .text("counter"))]))
+        }
+        return .expression("dynset", attributes: attributes)
+    }
+
+    fileprivate static func address(_ family: AddressFamily, isSource: Bool) -> Self {
+        let source: Int = family == .ipv4 ? 12 : 8
+        let length: Int = family.addressLength
+        return .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: isSource ? source : source + length, length: length)
+    }
+
+    /// Loads an address or a port of one direction of the connection.
+    fileprivate static func tuple(_ key: nft_ct_keys, isReply: Bool = false) -> Self {
+        .expression("ct", .init(NFTA_CT_KEY, .network(key)), .register(NFTA_CT_DREG), .init(NFTA_CT_DIRECTION, [isReply ? 1 : 0]))
+    }
+
+    fileprivate static func socket(_ key: nft_socket_keys) -> Self {
+        .expression("socket", .init(NFTA_SOCKET_KEY, .network(key)), .register(NFTA_SOCKET_DREG))
+    }
+
+    fileprivate static func nat(_ type: nft_nat_types, _ family: AddressFamily) -> Self {
+        .expression(
+            "nat", .init(NFTA_NAT_TYPE, .network(type)), .init(NFTA_NAT_FAMILY, .network(family.code)),
+            .register(NFTA_NAT_REG_ADDR_MIN))
     }
 
     fileprivate static func bitwise(and mask: [UInt8], xor: [UInt8]) -> Self {

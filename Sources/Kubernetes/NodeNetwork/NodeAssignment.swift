@@ -23,7 +23,7 @@ package struct NodeAssignment: Sendable, Equatable {
     package var hostPorts: [IPAddress: Set<PortRange>] = [:]
     /// `pod_ports` of the cluster settings.
     package var opensPodPorts: Bool = false
-    /// On a worker: the part of `ranges` that has workers; empty if no server says.
+    /// The part of `ranges` that has workers; empty if no server says.
     package var usedRanges: [CIDR] = []
     /// On a worker: the CNI's address pools. Not stored.
     package var podRanges: [CIDR] = []

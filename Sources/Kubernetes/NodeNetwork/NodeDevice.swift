@@ -37,6 +37,7 @@ package final class NodeDevice: Sendable {
     private struct State {
         var assignment: NodeAssignment?
         var side: NodePlan.Side
+        var podRanges = OwnPodRanges()
         /// Why there is no assignment.
         var absence = "no server has assigned an address yet"
         var isRefused = false
@@ -139,6 +140,8 @@ package final class NodeDevice: Sendable {
 
     package func set(_ side: NodePlan.Side) { self.update(\.side, to: side) }
 
+    package func set(_ podRanges: OwnPodRanges) { self.update(\.podRanges, to: podRanges) }
+
     /// - Parameter isRefused: waiting will not help.
     package func explainAbsence(_ reason: String, isRefused: Bool) {
         self.state.withLock { ($0.absence, $0.isRefused) = (reason, isRefused) }
@@ -197,7 +200,8 @@ package final class NodeDevice: Sendable {
     /// its rules then stay: the kubelet needs the address, and a controller its fallback route.
     /// - Parameters:
     ///   - consumers: get the packets that the device sends.
-    ///   - onChange: called when `isUp`, `problem`, `podPorts`, `carriesIPv6` or the machine's addresses have changed.
+    ///   - onChange: called when `isUp`, `problem`, `podPorts`, `carriesIPv6`, the machine's addresses or the usable
+    ///     `LinkMark` have changed.
     package func start(
         consumers: [PacketDevice.Consumer], onChange: @escaping @Sendable () -> Void
     ) async -> Task<Void, Never> {
@@ -229,7 +233,7 @@ package final class NodeDevice: Sendable {
                 self.progress.withLock { progress in
                     var opened: DeviceWriter?
                     let outcome = Result { () throws(KernelError) in
-                        try self.enforce(assignment, before.side, earlier: before.applied, &progress, &opened)
+                        try self.enforce(assignment, before, &progress, &opened)
                     }
                     if let counts = try? NodeKernel.refusedPorts() { self.state.withLock { $0.refused.update(counts) } }
                     return (outcome, opened)
@@ -258,6 +262,7 @@ package final class NodeDevice: Sendable {
         }
         let plans: (old: NodePlan?, new: NodePlan?) = (before.applied?.plan, after.applied?.plan)
         if isNews || plans.new?.ownAddresses != plans.old?.ownAddresses || plans.new?.uplinks != plans.old?.uplinks
+            || plans.new?.rivalForLinkMark != plans.old?.rivalForLinkMark
             || plans.new?.podPorts != plans.old?.podPorts || (after.applied?.ipv6 == nil) != (before.applied?.ipv6 == nil)
         {
             onChange()
@@ -275,17 +280,17 @@ package final class NodeDevice: Sendable {
 
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
     private func enforce(
-        _ assignment: NodeAssignment, _ side: NodePlan.Side, earlier: Applied?, _ progress: inout Progress,
-        _ opened: inout DeviceWriter?
+        _ assignment: NodeAssignment, _ state: State, _ progress: inout Progress, _ opened: inout DeviceWriter?
     ) throws(KernelError) -> Applied {
         let (name, generation) = (NodeNetworkSettings.interface, self.changes?.generation)
+        let side: NodePlan.Side = state.side
         // The kernel announces no new listener. Without its modules for ss(8), no port is opened.
         let sockets: [BoundSocket] = assignment.opensPodPorts ? (try? BoundSocket.all()) ?? [] : []
         let podPorts: [TransportPort] = PodPorts.select(
             from: sockets, at: Set([assignment.address, assignment.internalIP, assignment.ipv6?.address].compactMap(\.self)),
             pods: progress.cgroups.pods(among: Set(sockets.map(\.cgroup))))
-        if let earlier, earlier.plan.podPorts == podPorts, let enforced = progress.enforced, generation != nil,
-            enforced == (assignment, side, generation)
+        if let earlier = state.applied, earlier.plan.podPorts == podPorts, earlier.plan.podRanges == state.podRanges,
+            let enforced = progress.enforced, generation != nil, enforced == (assignment, side, generation)
         {
             try progress.kernel.enforce(earlier.ruleset)
             return earlier
@@ -295,19 +300,21 @@ package final class NodeDevice: Sendable {
         var plan = NodePlan(assignment, side: side, intercept: self.intercept, host: host.excluding(interface: index))
         // A device that works already keeps its address. Its routes give way to the host's networks.
         if index == nil || plan.isOrdinaryNode, let problem = plan.problem { throw KernelError(problem) }
-        (plan.ownPorts, plan.podPorts) = (self.settings.allowedPorts, podPorts)
-        try NodeKernel.survey(for: &plan, device: index)
-        var ipv6: NodePlan? = plan.ipv6
+        plan.ownPorts = self.settings.allowedPorts
+        plan.podPorts = podPorts
+        plan.podRanges = state.podRanges
+        plan = try HostSurvey.complete(plan, device: index)
         // It fails on a kernel without IPv6, which the device then tells.
-        if var surveyed = ipv6, (try? NodeKernel.survey(for: &surveyed, device: index)) != nil { ipv6 = surveyed }
-        var applied = Applied(plan: plan, ruleset: NodeRules(plan: plan, ipv6: ipv6).ruleset)
+        let ipv6: NodePlan? = plan.ipv6.map { (try? HostSurvey.complete($0, device: index)) ?? $0 }
+        let rules = NodeRules(plan: plan, ipv6: ipv6, matchesSockets: NodeKernel.matchesSockets)
+        var applied = Applied(plan: plan, ruleset: rules.ruleset)
         try progress.kernel.enforce(applied.ruleset)
         if index == nil || index != progress.attached { opened = try TUN.open(name) }
         guard let interface = try Interface.named(name) else { throw KernelError("another program has deleted \(name)") }
         progress.attached = interface.index
         let addresses = host.addresses.filter { $0.interface == index && $0.subnet == CIDR($0.address) }.map(\.address)
         try NodeKernel.enforce(plan, on: interface, addresses: addresses)
-        applied.ipv6Problem = NodeKernel.enforce(ipv6: ipv6, on: interface, addresses: addresses, NodePlan.tables(self.intercept))
+        applied.ipv6Problem = NodeKernel.enforce(ipv6: ipv6, on: interface, addresses: addresses, plan.tables.all)
         if assignment.isDualStack, ipv6 == nil {
             applied.ipv6Problem = "this machine's Node has no IPv6 InternalIP; start its kubelet with both addresses in --node-ip"
         }

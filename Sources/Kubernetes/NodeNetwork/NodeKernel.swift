@@ -9,8 +9,12 @@ import Settings
 package struct NodeKernel: Sendable {
     private var installed: (ruleset: Ruleset, listing: Nftables.Listing)?
 
-    /// Each costs a request. A CNI such as AWS's has one for every pod.
-    private static let sourceRuleLimit: Int = 16
+    /// Whether nftables has `Statement.boundSocket`.
+    static let matchesSockets: Bool = {
+        let chain = Ruleset.Chain("input", .filter, .input, priority: 0, [[.boundSocket]])
+        // The error is the answer.
+        return (try? Nftables.install(Ruleset(table: "gotunnel_probe", chains: [chain]), isDryRun: true)) != nil
+    }()
 
     /// The filter comes first, so that no packet passes without it.
     mutating func enforce(_ ruleset: Ruleset) throws(KernelError) {
@@ -48,7 +52,8 @@ package struct NodeKernel: Sendable {
     }
 
     private static func route(_ plan: NodePlan, through interface: Interface, addresses: [IPAddress]) throws(KernelError) {
-        let (wanted, tables): (IPAddress?, ClosedRange<UInt32>) = (plan.deviceAddress, NodePlan.tables(plan.intercept))
+        let wanted: IPAddress? = plan.deviceAddress
+        let tables: ClosedRange<UInt32> = plan.tables.all
         for stale in addresses where stale != wanted && AddressFamily(stale) == plan.family {
             try interface.change(RTM_DELADDR, stale)
         }
@@ -65,26 +70,6 @@ package struct NodeKernel: Sendable {
     private static func removeRouting(_ family: AddressFamily, _ tables: ClosedRange<UInt32>) throws(KernelError) {
         try Self.set([Route](), family, tables)
         try Self.set([RoutingRule](), family, tables)
-    }
-
-    /// Adds what the plan needs to know of this machine's interfaces, rules and routes.
-    static func survey(for plan: inout NodePlan, device: UInt32?) throws(KernelError) {
-        for interface in try Interface.all() { plan.interfaceNames[interface.index] = interface.name }
-        let rules: [RoutingRule] = try RoutingRule.all(plan.family)
-        plan.priorities = RulePriorities(among: rules, table: UInt32(plan.intercept.routeTable))
-        for rule in rules.filter({ !$0.isProtected && !$0.isInverted && $0.mask == 0 && $0.source != nil }).prefix(
-            Self.sourceRuleLimit)
-        {
-            guard let table = rule.table, table != Route.mainTable, let source = rule.source else { continue }
-            if plan.leadsToNodes(try Route.all(in: table, plan.family)), !plan.overlaySources.contains(source) {
-                plan.overlaySources.append(source)
-            }
-        }
-        for host in plan.routedHosts {
-            // DNS is exempt, so it shows the route that the machine has by itself.
-            let route = try Route.lookUp(host, .init(udpPort: NodePlan.dnsPort), showsEntry: true)
-            if device == nil || route?.interface != device { plan.ownRoutes[host] = route?.destination.length }
-        }
     }
 
     static func refusedPorts() throws(KernelError) -> [TransportPort: Int] {
@@ -105,9 +90,9 @@ package struct NodeKernel: Sendable {
         try Interface.named(NodeNetworkSettings.interface)?.delete()
         // The configuration may be gone, but the rule for node_cidr still names the second table.
         let rule = try RoutingRule.all(.ipv4).first {
-            RulePriorities.isOwn($0, tables: 256 ... .max) && $0.table != nil && $0.destination != nil
+            RulePriorities.isOwn($0, tables: 256...(.max - 1)) && $0.table != nil && $0.destination != nil
         }
-        let tables: ClosedRange<UInt32> = rule?.table.map { ($0 - 1)...$0 } ?? NodePlan.tables(InterceptSettings())
+        let tables: ClosedRange<UInt32> = (rule?.table.map(NodeRouteTables.init(full:)) ?? .init(InterceptSettings())).all
         try Self.removeRouting(.ipv4, tables)
         // It fails on a kernel without IPv6.
         try? Self.removeRouting(.ipv6, tables)
@@ -124,40 +109,36 @@ package struct NodeKernel: Sendable {
         let found = try RoutingRule.all(family).filter {
             RulePriorities.isOwn($0, tables: tables) || $0.isProtected && $0.priority == RulePriorities().lookups
         }
-        var present = Set(found)
-        // Rules of one priority apply in the order in which they were added.
-        if !present.isSuperset(of: first)
-            || !found.filter({ $0.priority == last.first?.priority }).suffix(last.count).elementsEqual(last)
-        {
-            for rule in last.reversed() where present.remove(rule) != nil {
+        func remove(_ rules: [RoutingRule]) throws(KernelError) {
+            // Lookups go before their exemptions, and in the kernel's order: it deletes the first rule that has these selectors.
+            for rule in rules.filter({ $0.table != nil }) + rules.filter({ $0.table == nil }) {
                 try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
             }
         }
+        var present = Set(found)
+        // Rules of one priority apply in the order in which they were added.
+        let ordered: [RoutingRule] = found.filter { $0.priority == last.first?.priority }
+        let others: [RoutingRule] = ordered.filter { !first.contains($0) }
+        let lacksEarlier: Bool = first.contains { $0.priority == last.first?.priority && !present.contains($0) }
+        if lacksEarlier || others != last || !ordered.suffix(last.count).elementsEqual(last) {
+            try remove(others)
+            present.subtract(others)
+        }
         let wanted: [RoutingRule] = first + last
-        let stale = present.subtracting(wanted)
         // Not exclusively: the kernel takes a rule for a duplicate of any that has more selectors.
         for rule in wanted where !present.contains(rule) {
             try socket.change(rule.message(RTM_NEWRULE, flags: NLM_F_CREATE), to: "add a routing rule")
         }
-        // Afterwards, so that rules that move are never missing; and the lookups go before their exemptions.
-        for rule in stale.filter({ $0.table != nil })
-            + stale.filter({ $0.table == nil }).sorted(by: { $0.priority < $1.priority })
-        {
-            try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
-        }
+        // Afterwards, so that rules that move are never missing.
+        try remove(found.filter(present.subtracting(wanted).contains))
     }
 
     private static func set(_ wanted: [Route], _ family: AddressFamily, _ tables: ClosedRange<UInt32>) throws(KernelError) {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         var found = Set<Route>()
         for table in [Route.mainTable] + Array(tables) {
-            for var route in try Route.all(
-                in: table, family, where: { [NodePlan.metric, NodePlan.fallbackMetric].contains($0.metric) })
-            {
-                // The kernel adds what the nexthop object has.
-                if route.nextHop != nil { (route.interface, route.gateways) = (nil, []) }
-                found.insert(route)
-            }
+            let own: [Route] = try Route.all(in: table, family, where: NodePlan.isOwn)
+            found.formUnion(own.map(\.asAdded))
         }
         for route in wanted where !found.contains(route) {
             try socket.change(

@@ -13,21 +13,17 @@ extension NodePlan {
     /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
     static let kubeProxyMark: UInt32 = 0x4000
 
-    /// The first has the `tunnelledHosts`, and the second all that the device reaches, in IPv6 without those.
-    static func tables(_ intercept: InterceptSettings) -> ClosedRange<UInt32> {
-        (UInt32(intercept.routeTable) + 1)...(UInt32(intercept.routeTable) + 2)
-    }
+    /// Together they match every IPv6 packet that has such an address.
+    static let ipv6Halves: [CIDR] = ["::/1", "8000::/1"].compactMap { CIDR($0) }
+    /// The kernel tries the rules one by one. Connections to further ports are masqueraded instead.
+    private static let hostPortRuleLimit: Int = 64
 
-    private var tunnelledTable: UInt32 { Self.tables(self.intercept).lowerBound }
-    private var fullTable: UInt32 { Self.tables(self.intercept).upperBound }
+    static func isOwn(_ route: Route) -> Bool { route.metric == Self.metric || route.metric == Self.fallbackMetric }
+
+    var tables: NodeRouteTables { NodeRouteTables(self.intercept) }
 
     /// The mark with which `NodeRules` sends a worker's packet into the device.
     var mark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
-
-    /// The mark of the sockets with which a worker dials other workers. They bypass the tables of the device.
-    package static func linkMark(_ intercept: InterceptSettings) -> UInt32 {
-        intercept.mark >= .max - 1 ? .max - 2 : intercept.mark + 2
-    }
 
     /// The ranges are in the main table too, where routing daemons and operators look for them.
     /// - Parameter nextHop: for the routes that a fallback is to replace.
@@ -37,7 +33,7 @@ extension NodePlan {
         func routes(to destinations: [CIDR], in table: UInt32) -> [Route] {
             destinations.map { Route(destination: $0, table: table, metric: Self.metric, interface: interface, source: source) }
         }
-        var all = routes(to: ranges, in: Route.mainTable) + routes(to: ranges, in: self.fullTable)
+        var all = routes(to: ranges, in: Route.mainTable) + routes(to: ranges, in: self.tables.full)
         if let (gateway, lan) = self.fallback {
             for index in all.indices {
                 var fallback: Route = all[index]
@@ -46,12 +42,12 @@ extension NodePlan {
                 if let nextHop { (all[index].nextHop, all[index].interface) = (nextHop, nil) }
             }
         }
-        if self.hasDefaultRoute { all += routes(to: [self.family.everything], in: Route.mainTable) }
+        if self.needsLastResort { all += routes(to: [self.family.everything], in: self.tables.lastResort) }
         // IPv6 learns a path MTU for one route only, and a socket may look its route up before it has a source, and after.
         let tunnelled: [IPAddress] = self.tunnelledHosts
         let excluded = Set(self.family == .ipv6 ? tunnelled : [])
-        all += routes(to: self.routedHosts.filter { !excluded.contains($0) }.map { CIDR($0) }, in: self.fullTable)
-        return all + routes(to: tunnelled.map { CIDR($0) }, in: self.tunnelledTable)
+        all += routes(to: self.routedHosts.filter { !excluded.contains($0) }.map { CIDR($0) }, in: self.tables.full)
+        return all + routes(to: tunnelled.map { CIDR($0) }, in: self.tables.tunnelled)
     }
 
     /// `first` is in the order in which they are safe to add. `last` has one priority, and must follow all others of it, in order.
@@ -63,7 +59,9 @@ extension NodePlan {
                 return rule
             }
         }
-        return (ofFamily(self.rules), ofFamily((self.family == .ipv6 ? self.sourcelessRules : []) + self.finalRules))
+        var last: [RoutingRule] = self.family == .ipv6 ? self.sourcelessRules : []
+        if self.routedHosts.count > self.tunnelledHosts.count { last += self.connectionRules + self.finalRules }
+        return (ofFamily(self.rules + self.lastResortRules), ofFamily(last))
     }
 
     var rules: [RoutingRule] {
@@ -74,13 +72,13 @@ extension NodePlan {
             RoutingRule(priority: self.priorities.exemptions, action: skip, destination: CIDR(self.assignment.address)),
         ]
         rules += self.overlaySources.map { RoutingRule(priority: self.priorities.exemptions, action: skip, source: $0) }
-        if case .worker(let ports, _) = self.side, self.isRemote {
-            // The links must not enter the device that they carry, and neither must the DNS queries that they wait for.
+        if case .worker(let ports, _, _) = self.side, self.isRemote {
+            // A link has its mark. The ports are for what it waits for: DNS queries, and the connection of a local proxy.
             rules += Self.selectors(ports.union([Self.dnsPort]).map { $0...$0 }).map {
                 RoutingRule(priority: self.priorities.exemptions, action: skip, destinationPorts: $0)
             }
             rules.append(
-                RoutingRule(priority: self.priorities.exemptions, action: skip, mark: Self.linkMark(self.intercept), mask: .max))
+                RoutingRule(priority: self.priorities.exemptions, action: skip, mark: LinkMark.value(self.intercept), mask: .max))
             rules += (self.family == .ipv4 ? self.sourcelessRules : []) + self.hostRules
         }
         // A VPN's table would hide the main one.
@@ -92,8 +90,7 @@ extension NodePlan {
 
     /// Cilium's eBPF asks the routing rules where a pod's packet goes, and bypasses the marks of `NodeRules`. Its question has
     /// no protocol, which a real packet always has, or else it has the port.
-    var finalRules: [RoutingRule] {
-        guard self.routedHosts.count > self.tunnelledHosts.count else { return [] }
+    private var finalRules: [RoutingRule] {
         let (priority, skip) = (self.priorities.lookups, RoutingRule.Action.goto(self.priorities.end))
         let ports: [RoutingRule] = AdmittedTraffic.nodePorts.map {
             RoutingRule(priority: priority, action: self.lookUpAll, transport: .tcp, destinationPorts: $0...$0)
@@ -118,12 +115,12 @@ extension NodePlan {
             }
     }
 
-    private var lookUpAll: RoutingRule.Action { .lookUp(table: self.fullTable) }
+    private var lookUpAll: RoutingRule.Action { .lookUp(table: self.tables.full) }
 
     /// The hosts' tables apply to whatever is forwarded, has the node address, is marked, or has no source yet. So the replies of a
     /// connection that came in over the host's own network go back the same way, and ARP and `rp_filter` see nothing unusual.
     private var hostRules: [RoutingRule] {
-        let (priority, tunnelled): (UInt32, RoutingRule.Action) = (self.priorities.lookups, .lookUp(table: self.tunnelledTable))
+        let (priority, tunnelled): (UInt32, RoutingRule.Action) = (self.priorities.lookups, .lookUp(table: self.tables.tunnelled))
         func rules(_ action: RoutingRule.Action) -> [RoutingRule] {
             [
                 RoutingRule(priority: priority, action: action, source: CIDR(self.assignment.address)),
@@ -137,16 +134,17 @@ extension NodePlan {
 
     /// For what has no source yet. IPv6 has no selector for that, so there this machine's packets with a source skip these rules.
     ///
-    /// No rule may have only some of an earlier one's selectors, and the same action: deleting it would delete the other.
+    /// Unless both are among the `last`, no rule may have only some of an earlier one's selectors, and the same action: deleting it
+    /// would delete the other.
     private var sourcelessRules: [RoutingRule] {
         guard self.isRemote else { return [] }
-        let (priority, tunnelled): (UInt32, RoutingRule.Action) = (self.priorities.lookups, .lookUp(table: self.tunnelledTable))
+        let (priority, tunnelled): (UInt32, RoutingRule.Action) = (self.priorities.lookups, .lookUp(table: self.tables.tunnelled))
         guard self.family == .ipv6 else {
             var rules: [RoutingRule] = [RoutingRule(priority: priority, action: tunnelled)] + self.datagramRules
             for index in rules.indices { rules[index].source = CIDR(.any) }
             return rules
         }
-        let halves: [CIDR?] = [CIDR("::/1"), CIDR("8000::/1")]
+        let halves: [CIDR] = Self.ipv6Halves
         return halves.map {
             RoutingRule(priority: priority, action: .goto(self.priorities.end), source: $0, isForOwnPackets: true)
         }
@@ -168,6 +166,25 @@ extension NodePlan {
             + self.podPorts.filter { $0.transport == .udp }.map { $0.number...$0.number }
         return [RoutingRule(priority: priority, action: self.lookUpAll, transport: .ipip)]
             + Self.selectors(sent).map { udp(to: $0) } + Self.selectors(served).map { udp(from: $0) }
+    }
+
+    /// Gives the machine's TCP connections to admitted ports the node address from the start. If they were masqueraded, they would
+    /// break when conntrack forgets them.
+    private var connectionRules: [RoutingRule] {
+        func tcp(to ports: ClosedRange<Int>, of host: IPAddress? = nil) -> RoutingRule {
+            RoutingRule(
+                priority: self.priorities.lookups, action: self.lookUpAll, source: self.family == .ipv4 ? CIDR(.any) : nil,
+                destination: host.map { CIDR($0) }, transport: .tcp, destinationPorts: ports, isForOwnPackets: true)
+        }
+        var common: [ClosedRange<Int>] = AdmittedTraffic.nodePorts.map { $0...$0 }
+        common.append(AdmittedTraffic.serviceNodePorts)
+        common += self.assignment.clusterPorts.map { $0.first...$0.last }
+        let tunnelled = Set(self.tunnelledHosts)
+        let particular: [RoutingRule] = self.routedHosts.filter { !tunnelled.contains($0) }.flatMap { host in
+            let ports: [ClosedRange<Int>] = self.assignment.hostPorts[host, default: []].map { $0.first...$0.last }
+            return Self.selectors(ports).map { tcp(to: $0, of: host) }
+        }
+        return Self.selectors(common).map { tcp(to: $0) } + particular.prefix(Self.hostPortRuleLimit)
     }
 
     /// Each once, and sorted. The kernel refuses a rule that names port 65535.

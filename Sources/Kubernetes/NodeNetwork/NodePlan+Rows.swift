@@ -4,15 +4,17 @@ import AdminModel
 /// What `gotunnelctl routes` shows. A reason in a row that is `ok` is a side effect that the operator should know.
 extension NodePlan {
     func rows(misrouted: [CIDR: String] = [:]) -> [RouteRow] {
-        var rows = [Self.row(self.assignment.address, via: "local", .ok, self.lackOfFallback ?? self.overlapWithPods)]
+        let sideEffect: String? = self.lackOfFallback ?? self.overlapWithPods ?? self.lackOfLinkMark
+        var rows = [Self.row(self.assignment.address, via: "local", .ok, sideEffect)]
         let exclusions = self.exclusions
         for range in self.assignment.ranges {
             let routed = range.subtracting(exclusions)
             let failure: String? = routed.lazy.compactMap { misrouted[$0] }.first
             if !routed.isEmpty {
-                rows.append(Self.row(range, via: "tunnel", failure == nil ? .ok : .offline, failure ?? self.fakeIPs))
+                let reason: String? = failure ?? self.fakeIPs ?? self.hiddenNetwork(in: routed)
+                rows.append(Self.row(range, via: "tunnel", failure == nil ? .ok : .offline, reason))
             }
-            rows += range.subtracting(routed).map { Self.row($0, via: nil, .refused, self.reason(forExcluding: $0)) }
+            rows += range.subtracting(routed).map(self.row(excluding:))
         }
         if self.family == .ipv4 { rows += self.podPorts.map { Self.row($0, via: "host-network pod", .ok, nil) } }
         guard self.isRemote else { return rows }
@@ -34,6 +36,27 @@ extension NodePlan {
         let hidesNeighbour = self.interface(onLinkWith: host) != nil && !self.linkAddresses.contains(host)
         let hidden = "it is also in this machine's LAN: the admitted ports reach the Node, not a neighbour with that address"
         return Self.row(host, via: "tunnel", .ok, hidesNeighbour ? hidden : nil)
+    }
+
+    private func row(excluding range: CIDR) -> RouteRow {
+        if self.mayHaveNodes(in: range) { return Self.row(range, via: nil, .refused, self.reason(forExcluding: range)) }
+        return Self.row(
+            range, via: nil, .ok,
+            "this part of node_cidr stays with this machine's own network; choose another node_cidr before it has Nodes")
+    }
+
+    private func hiddenNetwork(in routed: [CIDR]) -> String? {
+        self.routedNetworks.first { routed.contains(where: $0.overlaps) }.map {
+            "it hides this machine's own route to \($0), because Nodes have their addresses there; choose another node_cidr"
+        }
+    }
+
+    private var lackOfLinkMark: String? {
+        guard self.family == .ipv4, let priority = self.rivalForLinkMark else { return nil }
+        let mark = String(LinkMark.value(self.intercept), radix: 16)
+        return
+            "the routing rule \(priority) of another program matches the mark 0x\(mark), so the links have none, and only their "
+            + "ports keep them out of the tunnel; choose another client.kubernetes.mark"
     }
 
     private func reason(forExcluding range: CIDR) -> String {

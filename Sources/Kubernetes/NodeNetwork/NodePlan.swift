@@ -7,7 +7,8 @@ package struct NodePlan: Sendable {
     package enum Side: Sendable, Equatable {
         case server
         /// With the ports and the known addresses at which the client dials its servers and its proxy.
-        case worker(linkPorts: Set<Int>, linkAddresses: Set<IPAddress> = [])
+        /// - Parameter hasOtherWay: it may link without a route to any of those, as a dialled worker does.
+        case worker(linkPorts: Set<Int>, linkAddresses: Set<IPAddress> = [], hasOtherWay: Bool = false)
     }
 
     private(set) var assignment: NodeAssignment
@@ -25,6 +26,19 @@ package struct NodePlan: Sendable {
     var overlaySources: [CIDR] = []
     /// By host, the prefix length of the route that this machine has to it without the device.
     var ownRoutes: [IPAddress: Int] = [:]
+    /// The hosts for which a route of this machine says `unreachable`, `prohibit` or `blackhole`.
+    var blockedHosts: Set<IPAddress> = []
+    /// Whether the machine's own rules lead to a default route of this family, in whichever table.
+    var hasOwnDefaultRoute: Bool = true
+    /// False while its uplink is down. Its routes then say nothing about what it reaches by itself.
+    var isOnline: Bool = true
+    /// The interfaces of its default routes, in any table.
+    var defaultInterfaces: Set<UInt32> = []
+    /// The parts of `node_cidr` to which it has routes of its own, as through a VPN.
+    var routedNetworks: [CIDR] = []
+    /// The priority of another program's routing rule that would take the links' mark for its own.
+    var rivalForLinkMark: UInt32?
+    var podRanges = OwnPodRanges()
     var interfaceNames: [UInt32: String] = [:]
     var priorities = RulePriorities()
 
@@ -33,7 +47,7 @@ package struct NodePlan: Sendable {
 
     package init(_ assignment: NodeAssignment, side: Side, intercept: InterceptSettings, host: HostNetworks) {
         var routed: NodeAssignment = assignment
-        if case .worker(_, let links) = side, !assignment.usedRanges.isEmpty,
+        if case .worker(_, let links, _) = side, !assignment.usedRanges.isEmpty,
             links.contains(where: { link in Self.fakeIPs.contains(link) || assignment.ranges.contains { $0.contains(link) } })
         {
             // The proxy answers every name with such an address, so all of node_cidr would take half of the internet away.
@@ -49,7 +63,10 @@ package struct NodePlan: Sendable {
     var ipv6: NodePlan? {
         guard let assignment = self.assignment.ipv6 else { return nil }
         var plan: NodePlan = self
-        (plan.assignment, plan.wholeRanges, plan.overlaySources, plan.ownRoutes) = (assignment, assignment.ranges, [], [:])
+        plan.assignment = assignment
+        plan.wholeRanges = assignment.ranges
+        plan.overlaySources = []
+        plan.routedNetworks = []
         return plan
     }
 
@@ -82,14 +99,18 @@ package struct NodePlan: Sendable {
         return self.isOrdinaryNode && !self.interfaceNames.values.contains("cilium_host") ? nil : self.assignment.address
     }
 
-    /// Whether the device has the default route of this family. A program's connection to a Service needs some route before
-    /// kube-proxy can rewrite its destination. `NodeRules` refuses whatever else takes it.
-    var hasDefaultRoute: Bool { self.isRemote && !self.host.routedFamilies.contains(self.family) }
-
-    var linkAddresses: Set<IPAddress> { if case .worker(_, let addresses) = self.side { addresses } else { [] } }
+    var linkAddresses: Set<IPAddress> { if case .worker(_, let addresses, _) = self.side { addresses } else { [] } }
 
     /// What stays outside the device although it is in `node_cidr`.
-    var exclusions: [CIDR] { Array(self.host.ranges) + self.linkAddresses.map { CIDR($0) } }
+    var exclusions: [CIDR] {
+        let vacant: [CIDR] = self.routedNetworks.filter { !self.mayHaveNodes(in: $0) }
+        return Array(self.host.ranges) + vacant + self.linkAddresses.map { CIDR($0) }
+    }
+
+    func mayHaveNodes(in range: CIDR) -> Bool {
+        let used: [CIDR] = self.assignment.usedRanges
+        return used.isEmpty || used.contains(where: range.overlaps) || self.assignment.hosts.contains(where: range.contains)
+    }
 
     var ranges: [CIDR] {
         let exclusions = self.exclusions
@@ -108,13 +129,16 @@ package struct NodePlan: Sendable {
     /// The routed hosts for which all traffic enters the device. The worker may have reached the others before it joined, and
     /// must not lose them, so for those only the admitted ports do.
     ///
-    /// A default route is taken to lead to a private address only if the links themselves go to a host.
+    /// A default route is taken to lead to a private address only if the links themselves go to a host. A host that the
+    /// machine would reach once it has a default route is left to the last resort, so that it is not lost if no daemon runs then.
     var tunnelledHosts: [IPAddress] {
+        guard self.isOnline else { return [] }
         let privateHosts = Set(self.assignment.hosts.filter { $0.isPrivate || $0.isUniqueLocal })
         let dialsHost: Bool = !self.linkAddresses.isDisjoint(with: privateHosts)
         return self.routedHosts.filter { host in
-            guard let length = self.ownRoutes[host] else { return true }
-            return length <= 1 && privateHosts.contains(host) && !dialsHost
+            let isBeyondDefaultRoute: Bool = privateHosts.contains(host) && !dialsHost
+            if let length = self.ownRoutes[host] { return length <= 1 && isBeyondDefaultRoute }
+            return isBeyondDefaultRoute || self.hasOwnDefaultRoute || self.blockedHosts.contains(host)
         }
     }
 
@@ -135,6 +159,12 @@ package struct NodePlan: Sendable {
     var uplinks: [UInt32] {
         let routers = self.host.gateways.subtracting(self.host.addresses.map(\.address)).filter { !$0.isIPv6 || $0.isRoutable }
         return self.host.ipv6Uplinks.union(routers.compactMap(self.interface(onLinkWith:))).sorted()
+    }
+
+    /// Those, and the interfaces of all other default routes, such as a PPP line's or a VPN's. Sorted.
+    var outerInterfaces: [String] {
+        self.defaultInterfaces.union(self.uplinks).compactMap { self.interfaceNames[$0] }.filter { !PodInterfaces.includes($0) }
+            .sorted()
     }
 
     /// The controller that carries the packets of a server or an ordinary Node while its device has no carrier.

@@ -7,7 +7,9 @@ struct KernelModules {
     static let podNetwork = KernelModules(feature: "the pod network", names: Self.interception.names)
     static let nodeNetwork = KernelModules(
         feature: "the node network",
-        names: ["tun", "nf_tables", "nft_ct", "nft_chain_nat", "nft_masq", "nft_nat", "nft_redir", "nft_reject_inet"])
+        names: [
+            "tun", "nf_tables", "nft_ct", "nft_chain_nat", "nft_masq", "nft_nat", "nft_redir", "nft_reject_inet", "nft_socket",
+        ])
 
     let feature: String
     let names: [String]

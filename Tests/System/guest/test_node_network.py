@@ -125,7 +125,7 @@ def test_the_ports_of_pods_are_open_and_the_machines_are_not(nodes, w2, name):
     nodes[name].run(f"""
         systemd-run --slice=kubepods-besteffort-pod{uid}.slice socat TCP-LISTEN:9100,fork EXEC:hostname
         systemd-run socat TCP-LISTEN:9101,fork EXEC:hostname
-        ip netns add pod; ip link add veth-pod up type veth peer eth0 netns pod; ip address add 10.244.7.1/24 dev veth-pod
+        ip netns add pod; ip link add cali0 up type veth peer eth0 netns pod; ip address add 10.244.7.1/24 dev cali0
         ip -n pod address add 10.244.7.2/24 dev eth0; ip -n pod link set eth0 up; ip -n pod route add default via 10.244.7.1
         systemd-run ip netns exec pod socat TCP-LISTEN:80,fork 'EXEC:echo pod'
         sysctl -w net.ipv4.ip_forward=1

@@ -134,7 +134,7 @@ def test_a_controller_whose_server_is_killed_falls_back(site):
 
 def test_an_overlay_never_leaves_by_a_default_route(site):
     run("w1", "ip address add 2001:db8:1::2/64 dev eth0 nodad", "ip route add default via 2001:db8:1::1")
-    site.wait("the device has given the default route up", lambda: not has_route("w1", "default dev gotunnel0"))
+    site.wait("the route of last resort is gone", lambda: "17003" not in run("w1", "ip -6 rule"))
     for target in site.node("w2", 6), LAN_IPV6["c1"]:
         with connect("w1", "2001:db8:1::1", 9, socket.SOCK_DGRAM) as overlay:
             overlay.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")

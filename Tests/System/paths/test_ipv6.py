@@ -4,7 +4,7 @@ import socket
 
 import pytest
 from tunnelkit import kubeapi
-from tunnelkit.hosts import TRANSFER_PORT, ask, assert_saved_ruleset_loads, connect, has_route, run, transfer_from
+from tunnelkit.hosts import TRANSFER_PORT, ask, assert_saved_ruleset_loads, connect, run, transfer_from
 from tunnelkit.world import PORT
 
 from support.doctor import doctor
@@ -37,8 +37,8 @@ def test_workers_without_ipv4_reach_services_and_each_other(world):
     assert [line for line in doctor(world["w1"], "nodes") if not line.startswith("ok")] == []
 
     run("w1", "ip address add 192.0.1.7/24 dev eth0", "ip route add default via 192.0.1.1 metric 20100")
-    world.wait("the device has given the default route up", lambda: not has_route("w1", "default dev gotunnel0"))
     connect("c1", "192.0.1.7", PORT).close()
+    world.wait("the route of last resort is gone", lambda: "17003" not in run("w1", "ip route show table all", "ip rule"))
 
 
 def test_workers_behind_two_nats_meet_by_ipv6_once_join_has_opened_the_port(world):

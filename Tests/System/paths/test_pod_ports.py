@@ -87,6 +87,7 @@ def test_a_host_port_is_reached_and_the_machines_own_forwarding_is_not(world):
     world.host("container", "172.17.0.2", "w2")
     world.host("printer", "192.168.2.50", "office")
     run("w2", f"ip link set {lan_of('172.17.0.2')} down", f"ip link set {lan_of('172.17.0.2')} name docker0 up")
+    run("w2", f"ip link set {lan_of('10.244.2.5')} down", f"ip link set {lan_of('10.244.2.5')} name cni0 up")
     serve("pod", 80)
     serve("container", 80)
     serve("printer", 80)

@@ -2,6 +2,7 @@ import Addresses
 import Daemon
 import Identity
 import NIOCore
+import NodeNetwork
 import Settings
 import Support
 import TLSProviders
@@ -116,6 +117,9 @@ package enum ClientCredentials {
 
 extension ClientSettings {
     package var uplink: Uplink {
-        Uplink(address: self.sourceAddress.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }, interface: self.interface)
+        let source: SocketAddress? = self.sourceAddress.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }
+        var uplink = Uplink(address: source, interface: self.interface)
+        if let node = self.kubernetes, node.nodeNetwork.isEnabled { uplink.mark = LinkMark.usable(node.intercept) }
+        return uplink
     }
 }

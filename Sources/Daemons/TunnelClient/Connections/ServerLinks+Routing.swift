@@ -2,6 +2,7 @@ import Addresses
 import Daemon
 import Logging
 import NIOCore
+import NodeNetwork
 import Settings
 import TunnelSession
 import TunnelTransport
@@ -48,11 +49,13 @@ extension ServerLinks {
         guard let device = self.packets?.device else { return }
         var links: [HostPort] =
             self.directory.addresses + more + self.plan.endpoints.map(\.target) + self.table.keys.map(\.target)
-        if let proxy = self.dialer.proxy.url { links.append(proxy.address) }
+        var hasOtherWay: Bool = self.settings.isDialled || self.settings.sourceAddress != nil || self.settings.interface != nil
+        if let proxy = self.dialer.proxy.url?.address {
+            links.append(proxy)
+            if proxy.address == nil { hasOtherWay = true }
+        }
         device.set(
-            .worker(
-                linkPorts: Set(links.map(\.port)), linkAddresses: Set(links.compactMap(\.address))
-            ))
+            .worker(linkPorts: Set(links.map(\.port)), linkAddresses: Set(links.compactMap(\.address)), hasOtherWay: hasOtherWay))
     }
 
     /// Whether the device has to give up its route to the address before a link can be dialled there.
@@ -81,10 +84,11 @@ extension ServerLinks {
 
     /// Merges the reports of all servers: one whose apiserver is down knows less than the others.
     func nodeInfoChanged() {
-        guard self.settings.kubernetes != nil, !self.isStopped else { return }
+        guard let node = self.settings.kubernetes, !self.isStopped else { return }
         let infos = self.table.values.compactMap(\.nodeInfo)
         let apiserver = Set(infos.flatMap(\.apiserver).compactMap { HostPort($0) }).sorted { $0.description < $1.description }
         let podCIDRs = Set(infos.flatMap(\.podCIDRs).compactMap { CIDR($0) })
+        if !infos.isEmpty { self.packets?.device.set(OwnPodRanges(podCIDRs: Array(podCIDRs), stated: node.podCIDRs)) }
         self.delegate?.nodeChanged(infos.isEmpty ? nil : (apiserver, Array(podCIDRs)), links: self.dialledAddresses)
     }
 

@@ -174,6 +174,9 @@ final class ServerLinks {
         self.runPlan()
     }
 
+    /// Called when the machine's routing rules may have changed.
+    func updateLinkMark() { self.dialer.uplink.mark = self.settings.uplink.mark }
+
     // MARK: Plan
 
     /// Called when the directory's addresses have changed.

@@ -60,7 +60,7 @@ final class DirectLinks {
         self.servers = servers
         self.packets = packets
         self.port = port
-        let mark: UInt32 = NodePlan.linkMark(servers.settings.kubernetes?.intercept ?? InterceptSettings())
+        let mark: UInt32 = LinkMark.value(servers.settings.kubernetes?.intercept ?? InterceptSettings())
         self.dialer = DirectDialer(party: party, tls: tls, mark: mark, eventLoop: servers.environment.eventLoop)
         self.file = file
         self.metrics = metrics

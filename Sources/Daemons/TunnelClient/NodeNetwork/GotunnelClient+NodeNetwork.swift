@@ -39,6 +39,7 @@ extension GotunnelClient {
         }
         return await device.start(consumers: [(self.eventLoop, handler)]) {
             bound.eventLoop.execute {
+                bound.value.links.updateLinkMark()
                 bound.value.links.reportDevice()
                 bound.value.links.direct?.networksChanged()
             }

@@ -107,6 +107,7 @@ struct NodeTable: Sendable {
         self.assignment?.aliases = self.info.own.map(\.ip).filter {
             $0 != input.internalIP && input.apiservers.contains($0)
         }
+        self.assignment?.usedRanges = [input.usedRange] + ranges.filter { $0 != input.range }
         self.assignment?.clusterPorts = input.clusterPorts
         self.assignment?.opensPodPorts = input.opensPodPorts
         self.assignment?.isDualStack = input.hasIPv6

@@ -218,6 +218,11 @@ struct ServerNodeNetwork: Sendable {
             }
             device.set(assignment)
         }
+        if let address = input.internalIP,
+            let node = input.nodes?.first(where: { $0.internalIPv4 == address && input.isHost($0) })
+        {
+            device.set(OwnPodRanges(podCIDRs: node.podCIDRs))
+        }
         let failure: String? = device.failure.map { "on \(input.name): \($0)" }
         nodes.apply(change)
         let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, obstacles: obstacles)

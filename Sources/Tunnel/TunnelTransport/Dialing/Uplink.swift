@@ -40,8 +40,9 @@ package struct Uplink: Sendable, Equatable {
     /// Sets the interface and the mark.
     func configure(_ descriptor: CInt) throws {
         if self.mark != 0 {
-            try checked(
-                setsockopt(descriptor, SOL_SOCKET, SO_MARK, [self.mark], socklen_t(MemoryLayout<UInt32>.size)), "setsockopt")
+            let result: CInt = setsockopt(descriptor, SOL_SOCKET, SO_MARK, [self.mark], socklen_t(MemoryLayout<UInt32>.size))
+            // A process without the capability, such as a user's `doctor`, carries no packets and must still be able to dial.
+            if result != 0, errno != EPERM { throw IOError(errnoCode: errno, reason: "setsockopt") }
         }
         guard let interface = self.interface else { return }
         try checked(setsockopt(descriptor, SOL_SOCKET, SO_BINDTODEVICE, interface, socklen_t(interface.utf8.count)), "setsockopt")

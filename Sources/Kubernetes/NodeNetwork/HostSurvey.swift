@@ -1,0 +1,98 @@
+import Addresses
+import Netlink
+
+/// Adds to a plan what it needs to know of this machine's interfaces, rules and routes. Every method blocks.
+struct HostSurvey {
+    /// Each table or address costs a request. A CNI such as AWS's has a rule for every pod.
+    private static let limit: Int = 16
+    /// DNS is exempt from the node network's rules, so it shows the route that the machine has by itself.
+    private static let exemptFlow = Route.Flow(udpPort: NodePlan.dnsPort)
+
+    private var plan: NodePlan
+    private let device: UInt32?
+
+    static func complete(_ plan: NodePlan, device: UInt32?) throws(KernelError) -> NodePlan {
+        var survey = HostSurvey(plan: plan, device: device)
+        for interface in try Interface.all() { survey.plan.interfaceNames[interface.index] = interface.name }
+        let rules: [RoutingRule] = try RoutingRule.all(plan.family)
+        survey.plan.priorities = RulePriorities(among: rules, table: UInt32(plan.intercept.routeTable))
+        try survey.findOverlaySources(among: rules)
+        try survey.readTables(of: rules)
+        if plan.side != .server { survey.plan.rivalForLinkMark = LinkMark.rival(plan.intercept)?.priority }
+        if plan.isRemote { try survey.findOwnRoutes() }
+        return survey.plan
+    }
+
+    private mutating func findOverlaySources(among rules: [RoutingRule]) throws(KernelError) {
+        let bySource: [RoutingRule] = rules.filter { !$0.isProtected && !$0.isInverted && $0.mask == 0 && $0.source != nil }
+        for rule in bySource.prefix(Self.limit) {
+            guard let table = rule.table, table != Route.mainTable, let source = rule.source else { continue }
+            if self.plan.leadsToNodes(try Route.all(in: table, self.plan.family)), !self.plan.overlaySources.contains(source) {
+                self.plan.overlaySources.append(source)
+            }
+        }
+    }
+
+    private mutating func readTables(of rules: [RoutingRule]) throws(KernelError) {
+        let others: Set<UInt32> = Set(rules.compactMap(\.table)).subtracting([Route.mainTable, Route.localTable])
+        let tables: [UInt32] = others.filter { !self.plan.tables.all.contains($0) }.sorted()
+        let ranges: [CIDR] = self.plan.assignment.ranges
+        for table in [Route.mainTable] + tables.prefix(Self.limit) {
+            let routes: [Route] = try Route.all(in: table, self.plan.family) { route in
+                route.destination.length <= 1 || ranges.contains { $0 != route.destination && $0.contains(route.destination) }
+            }
+            for route in routes where !NodePlan.isOwn(route) && route.exits.contains(where: self.leadsOutside) {
+                if route.destination.length <= 1 {
+                    self.plan.defaultInterfaces.formUnion(route.exits)
+                } else if self.plan.routedNetworks.count < Self.limit, !self.plan.leadsToNodes([route]) {
+                    self.plan.routedNetworks.append(route.destination)
+                }
+            }
+        }
+    }
+
+    private func leadsOutside(_ interface: UInt32) -> Bool {
+        interface != self.device && !PodInterfaces.includes(self.plan.interfaceNames[interface] ?? "")
+    }
+
+    private mutating func findOwnRoutes() throws(KernelError) {
+        self.plan.hasOwnDefaultRoute = try self.hasDefaultRoute(self.plan.family)
+        self.plan.isOnline = try self.isOnline()
+        for host in self.plan.routedHosts {
+            if let route = try self.ownRoute(to: host, Self.exemptFlow) {
+                self.plan.ownRoutes[host] = route.destination.length
+            } else if try Route.isBlocked(host, Self.exemptFlow) {
+                self.plan.blockedHosts.insert(host)
+            }
+        }
+    }
+
+    private func isOnline() throws(KernelError) -> Bool {
+        if case .worker(_, _, hasOtherWay: true) = self.plan.side, self.plan.lans != LANs() { return true }
+        for family in AddressFamily.all(hasIPv6: true) where try self.hasDefaultRoute(family) { return true }
+        for link in self.plan.linkAddresses where try self.ownRoute(to: link, Self.exemptFlow) != nil { return true }
+        return false
+    }
+
+    /// No network has the listeners' address, so only a default route leads there.
+    private func hasDefaultRoute(_ family: AddressFamily) throws(KernelError) -> Bool {
+        guard let route = try self.ownRoute(to: family.listenerAddress, Route.Flow()) else { return false }
+        return route.destination.length <= 1
+    }
+
+    private func ownRoute(to address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
+        var sources: [IPAddress?] = [nil]
+        if address.isIPv6 {
+            // IPv6 looks again with a source, so a machine may have routes only for its sources.
+            let own: [IPAddress] = self.plan.lans.ipv6.map(\.address)
+            sources += own.prefix(Self.limit).map(Optional.some)
+        }
+        for source in sources {
+            var tried: Route.Flow = flow
+            tried.source = source
+            guard let route = try Route.lookUp(address, tried, showsEntry: true) else { continue }
+            if self.device == nil || route.interface != self.device { return route }
+        }
+        return nil
+    }
+}

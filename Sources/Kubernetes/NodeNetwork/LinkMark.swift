@@ -1,0 +1,28 @@
+import Netlink
+import Settings
+
+/// The mark of the sockets with which a worker dials. It keeps a link out of the device that the link carries.
+package enum LinkMark {
+    package static func value(_ intercept: InterceptSettings) -> UInt32 {
+        intercept.mark >= .max - 1 ? .max - 2 : intercept.mark + 2
+    }
+
+    /// The mark for links to servers; 0 if it would change their route, which could cut the worker off. It asks the kernel.
+    package static func usable(_ intercept: InterceptSettings) -> UInt32 {
+        Self.rival(intercept) == nil ? Self.value(intercept) : 0
+    }
+
+    static func rival(_ intercept: InterceptSettings) -> RoutingRule? {
+        // A kernel without IPv6 has no such rules to list.
+        Self.rival(intercept, among: AddressFamily.all(hasIPv6: true).flatMap { (try? RoutingRule.all($0)) ?? [] })
+    }
+
+    /// Another program's rule that tells this mark from none, as `fwmark 2/0xff` does on a machine with two providers.
+    static func rival(_ intercept: InterceptSettings, among rules: [RoutingRule]) -> RoutingRule? {
+        rules.first { rule in
+            let wanted: UInt32 = rule.mark & rule.mask
+            let matchesLink: Bool = Self.value(intercept) & rule.mask == wanted
+            return matchesLink != (wanted == 0) && !RulePriorities.isOwn(rule, tables: NodeRouteTables(intercept).all)
+        }
+    }
+}
