@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from tunnelkit.admin import output_of
+from tunnelkit.commands import wait_for
 from tunnelkit.network import LOOPBACK
 from tunnelkit.plan import Exposure
 from tunnelkit.traffic import Echo
@@ -81,6 +82,12 @@ def start(cluster):
     ]
 
 
+def settled_status(cluster, name):
+    """After an upgrade, a server has the key `waiting` until it knows a leader, which another run might not see."""
+    status = cluster.get(name, "/v1/status")
+    return None if "waiting" in status else status
+
+
 def observe(cluster):
     """What the programs write, by the name of its golden file."""
     streams = start(cluster)
@@ -100,7 +107,7 @@ def observe(cluster):
         files[f"{role}-metrics.txt"] = lines(series(cluster.admin(name).get("/metrics")[1]))
         files[f"{role}.handoff"] = capture_handoff(cluster, name, f"gotunnel-{role}")
         cluster.wait("the links are back", lambda: cluster.links(CLIENT) and len(cluster.get(SERVER, "/v1/peers")) == 2)
-        documents[f"{role}-status"] = cluster.get(name, "/v1/status")
+        documents[f"{role}-status"] = wait_for(f"{name} waits for no leader", partial(settled_status, cluster, name))
     files |= {f"admin/{name}.json": json.dumps(document, indent=1).encode() + b"\n" for name, document in documents.items()}
     for path in f"{SERVER}/cluster.state", f"{SERVER}/installation-id", f"{CLIENT}/servers.json":
         files[Path(path).name] = (directory / path).read_bytes()
