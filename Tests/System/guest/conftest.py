@@ -5,14 +5,13 @@ from functools import partial
 
 import pytest
 from labkit.lab import CACHE
-from tunnelkit.commands import run
 from tunnelkit.namespaces import private_namespaces
 
 from support import ROOT, logs
 from support.processes import run_script, supervised, temporary_directory
 from support.readme import Terminal, readme_commands
 
-from .machine import FILES, IMAGE, KERNELS, Guest, start_network
+from .machine import FILES, IMAGE, KERNELS, Guest, make_disk, start_network
 
 PAIRS = {"backport": {"c1": "trixie-backports", "w1": "trixie-backports"}, "stable": {"c1": "bookworm", "w1": "trixie"}}
 """Each guest's kernel. Setting a pair up takes longer than its tests, so two kernels share one."""
@@ -39,9 +38,9 @@ def pack_files(directory, debs):
     run_script("cluster/lab/make-images", CACHE)
     unused = shutil.ignore_patterns("kube-*", "kubectl", "etcdctl", "coredns.tar", "files", "*.deb", "specs*", "flanneld.tar")
     shutil.copytree(CACHE, files / "lab-cache", symlinks=True, ignore=unused)
-    run("mke2fs", "-q", "-t", "ext4", "-d", files, directory / "files.img", "2G", timeout=300)
+    image = make_disk(files, directory / "files.img")
     shutil.rmtree(files)
-    return directory / "files.img"
+    return image
 
 
 @pytest.fixture(scope="package")

@@ -23,8 +23,14 @@ def _mac(name):
     return f"52:54:00:00:00:{ADDRESSES[name][-2:]}"
 
 
-def start_network(children):
-    topology = Topology()
+def make_disk(files, image):
+    """The image of a file system with a copy of the directory `files`."""
+    run("mke2fs", "-q", "-t", "ext4", "-d", files, image, "2G", timeout=300)
+    return image
+
+
+def start_network(children, topology=None):
+    topology = topology or Topology()
     topology.adopt(INTERNET, os.getpid())
     topology.lan(INTERNET, ROUTER)
     children.start("dhcp", [
@@ -74,13 +80,20 @@ class Guest:
         """By sudo. The output of a script that has to succeed."""
         return run(*self._ssh("sudo", "bash", "-ec", shlex.quote(script)), timeout=TIMEOUT)
 
+    def wait_until(self, what, condition, timeout=180):
+        """Polls a shell command in the guest, because a login for each attempt would take most of its CPU time."""
+        self.run(f"""until {condition}; do
+            if ((SECONDS > {timeout})); then echo timed out waiting until {shlex.quote(what)}; exit 1; fi
+            sleep 1
+        done""")
+
     def start(self, name, *command):
         self.run(shlex.join(["systemd-run", f"--unit={name}", *command]))
 
     def write(self, path, text):
         self.run(f"printf %s {shlex.quote(text)} | install -D -m 644 /dev/stdin {path}")
 
-    def wait_for_boot(self):
+    def wait_for_boot(self, has_dhcp=True):
         def new_boot_id():
             self._children.check_alive()
             if "Kernel panic" in self._children.log_tail(self.name):
@@ -92,7 +105,9 @@ class Guest:
             return boot_id != self._boot_id and boot_id
 
         self._boot_id = wait_for(f"{self.name} has booted", new_boot_id, TIMEOUT)
-        self.run(f"mount /dev/vdb {FILES}; nm-online --timeout {TIMEOUT}")
+        self.run(f"mount /dev/vdb {FILES}")
+        if has_dhcp:
+            self.run(f"nm-online --timeout {TIMEOUT}")
 
     def reboot(self):
         """Only begins it. The connection may end before the command does."""

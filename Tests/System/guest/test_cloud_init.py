@@ -7,14 +7,14 @@ from contextlib import ExitStack
 
 import pytest
 from labkit.manual import code_block
-from tunnelkit.commands import run, wait_for
+from tunnelkit.commands import wait_for
 from tunnelkit.namespaces import private_namespaces
 
 from support import logs
 from support.processes import supervised
 from support.sandbox import installed_machine
 
-from .machine import ADDRESSES, TIMEOUT, Guest, start_network
+from .machine import ADDRESSES, TIMEOUT, Guest, make_disk, start_network
 
 pytestmark = pytest.mark.root
 
@@ -54,8 +54,7 @@ def boot(network, debs, directory, invitation):
         (seed / "meta-data").write_text(f"instance-id: first\nlocal-hostname: {NAME}\n")
         (seed / "vendor-data").write_text(VENDOR_DATA)
         (seed / "user-data").write_text(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
-        run("mke2fs", "-q", "-t", "ext4", "-d", debs, directory / "files.img", "1G", timeout=300)
-        guest = Guest("w1", "trixie", directory / "files.img", *network, seed=seed)
+        guest = Guest("w1", "trixie", make_disk(debs, directory / "files.img"), *network, seed=seed)
         stack.callback(guest.hang_up)
         guest.wait_for_boot()
         stack.enter_context(logs.on_failure(lambda: guest.run("tail -n 40 /var/log/cloud-init-output.log")))
