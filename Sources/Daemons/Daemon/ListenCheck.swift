@@ -50,7 +50,7 @@ package enum ListenCheck {
     }
 
     private static func numeric(_ address: HostPort) -> HostPort {
-        let resolved = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
+        let resolved = try? SocketAddress(listeningAt: address.host.description, port: address.port)
         return resolved?.ipAddress.flatMap { Host($0) }.flatMap { HostPort(host: $0, port: address.port) } ?? address
     }
 
@@ -58,7 +58,7 @@ package enum ListenCheck {
         let problem = "\(listener.key): cannot listen on \(listener.address)"
         let port = withPort ? listener.address.port : 0
         let host: String = self.linkKeys.contains(listener.key) ? self.host(of: listener.address) : "\(listener.address.host)"
-        guard let address = try? SocketAddress.makeAddressResolvingHost(host, port: port) else {
+        guard let address = try? SocketAddress(listeningAt: host, port: port) else {
             throw StartupError("\(problem): the name cannot be resolved; fix it, or use an IP address", .configuration)
         }
         let type = listener.key == self.udpForwards ? SOCK_DGRAM : SOCK_STREAM

@@ -14,6 +14,9 @@ import Settings
 /// has the same priority, so it runs before that hook if it was registered later, and assigns the socket again. Otherwise `input`
 /// drops the packet, which a listener of the host on the same port would get, and its counter makes `KernelRules` register the
 /// chains again.
+///
+/// firewalld's `IPv6_rpfilter`, at priority 10, passes over packets on `lo`, but on recent kernels only while they have no socket. So
+/// `looped` assigns the host's own IPv6 packets after that.
 package struct InterceptRules: Sendable {
     package static let apiserverTable = "gotunnel"
     package static let podTable = "gotunnel_pods"
@@ -64,10 +67,14 @@ package struct InterceptRules: Sendable {
         let assignments: [Ruleset.Rule] = self.families.flatMap { family in
             [Statement.Transport.tcp, .udp].map { [.transport($0), .tproxy(family, port: port)] }
         }
+        let looped: Ruleset.Rule = [.inputInterface("lo"), .family(.ipv6)]
+        let exemptingLooped: [Ruleset.Rule] = [looped + [.return]]
         return [
             .init("divert", [marking] + assignments),
-            .init("bridged", .filter, .prerouting, priority: .min, rules([.goto("divert")], ifMarked: true)),
-            .init("prerouting", .filter, .prerouting, priority: -90, rules([.goto("divert")]) + otherwise),
+            .init("bridged", .filter, .prerouting, priority: .min, exemptingLooped + rules([.goto("divert")], ifMarked: true)),
+            .init("prerouting", .filter, .prerouting, priority: -90, exemptingLooped + rules([.goto("divert")]) + otherwise),
+            .init("to_listener", rules([.goto("divert")])),
+            .init("looped", .filter, .prerouting, priority: 20, [looped + [.goto("to_listener")]]),
             // A route that is changing must not make a loop.
             .init("output", .route, .output, priority: -90, exemptingOwnSockets + rules(marking) + otherwise),
             .init("unassigned", exemptingOwnSockets + [[.counter, .drop]]),

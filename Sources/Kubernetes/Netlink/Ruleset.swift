@@ -145,6 +145,7 @@ package enum Statement: Equatable, Sendable {
     /// The packet travels from the initiator of a connection with this conntrack mark.
     case connectionMark(UInt32)
     case transparentSocket
+    case socketMark(UInt32)
     /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
     case boundSocket
 

@@ -33,6 +33,7 @@ extension Statement {
         case .connectionMark(let mark):
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_MARK), .equals(.host(mark))]
         case .transparentSocket: [.socket(NFT_SOCKET_TRANSPARENT), .equals([1])]
+        case .socketMark(let mark): [.socket(NFT_SOCKET_MARK), .equals(.host(mark))]
         case .boundSocket: [.socket(NFT_SOCKET_WILDCARD), .equals([0])]
         case .setMark(let mark): [.immediate(.host(mark)), .meta(NFT_META_MARK, NFTA_META_SREG)]
         case .mergeMark(let mark, let kept):

@@ -18,8 +18,10 @@ struct HostSurvey {
         survey.plan.priorities = RulePriorities(among: rules, table: UInt32(plan.intercept.routeTable))
         try survey.findOverlaySources(among: rules)
         try survey.readTables(of: rules)
-        if plan.side != .server { survey.plan.rivalForLinkMark = LinkMark.rival(plan.intercept)?.priority }
-        if plan.isRemote { try survey.findOwnRoutes() }
+        if plan.side != .server {
+            survey.plan.rivalForLinkMark = LinkMark.rival(plan.intercept)?.priority
+            try survey.findOwnRoutes()
+        }
         return survey.plan
     }
 
@@ -43,7 +45,7 @@ struct HostSurvey {
             }
             for route in routes where !NodePlan.isOwn(route) && route.exits.contains(where: self.leadsOutside) {
                 if route.destination.length <= 1 {
-                    self.plan.defaultInterfaces.formUnion(route.exits)
+                    self.plan.exits.formUnion(route.exits)
                 } else if self.plan.routedNetworks.count < Self.limit, !self.plan.leadsToNodes([route]) {
                     self.plan.routedNetworks.append(route.destination)
                 }
@@ -56,8 +58,15 @@ struct HostSurvey {
     }
 
     private mutating func findOwnRoutes() throws(KernelError) {
-        self.plan.hasOwnDefaultRoute = try self.hasDefaultRoute(self.plan.family)
-        self.plan.isOnline = try self.isOnline()
+        var linkRoutes: [Route] = []
+        for link in self.plan.linkAddresses {
+            if let route = try self.ownRoute(to: link, Self.exemptFlow) { linkRoutes.append(route) }
+        }
+        self.plan.exits.formUnion(linkRoutes.flatMap(\.exits))
+        self.plan.isOnline = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
+        // The listeners' address stands for any on the internet.
+        let anywhere: Route? = try self.lookUp(self.plan.family.listenerAddress, Route.Flow())
+        self.plan.hasOwnDefaultRoute = anywhere.map { $0.destination.length <= 1 } ?? false
         for host in self.plan.routedHosts {
             if let route = try self.ownRoute(to: host, Self.exemptFlow) {
                 self.plan.ownRoutes[host] = route.destination.length
@@ -67,32 +76,30 @@ struct HostSurvey {
         }
     }
 
-    private func isOnline() throws(KernelError) -> Bool {
+    /// A server's name may not be resolved yet.
+    private func mayLinkOtherwise() throws(KernelError) -> Bool {
         if case .worker(_, _, hasOtherWay: true) = self.plan.side, self.plan.lans != LANs() { return true }
-        for family in AddressFamily.all(hasIPv6: true) where try self.hasDefaultRoute(family) { return true }
-        for link in self.plan.linkAddresses where try self.ownRoute(to: link, Self.exemptFlow) != nil { return true }
+        for family in AddressFamily.all(hasIPv6: true) where try self.ownRoute(to: family.listenerAddress, Route.Flow()) != nil {
+            return true
+        }
         return false
     }
 
-    /// No network has the listeners' address, so only a default route leads there.
-    private func hasDefaultRoute(_ family: AddressFamily) throws(KernelError) -> Bool {
-        guard let route = try self.ownRoute(to: family.listenerAddress, Route.Flow()) else { return false }
-        return route.destination.length <= 1
-    }
-
     private func ownRoute(to address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
-        var sources: [IPAddress?] = [nil]
-        if address.isIPv6 {
-            // IPv6 looks again with a source, so a machine may have routes only for its sources.
-            let own: [IPAddress] = self.plan.lans.ipv6.map(\.address)
-            sources += own.prefix(Self.limit).map(Optional.some)
-        }
-        for source in sources {
-            var tried: Route.Flow = flow
-            tried.source = source
-            guard let route = try Route.lookUp(address, tried, showsEntry: true) else { continue }
-            if self.device == nil || route.interface != self.device { return route }
+        if let route = try self.lookUp(address, flow) { return route }
+        guard address.isIPv6 else { return nil }
+        // IPv6 looks again with a source, so a machine may have routes only for its sources.
+        for own in self.plan.lans.ipv6.prefix(Self.limit) {
+            var sourced: Route.Flow = flow
+            sourced.source = own.address
+            if let route = try self.lookUp(address, sourced) { return route }
         }
         return nil
+    }
+
+    /// Nil also if the route leads into the device.
+    private func lookUp(_ address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
+        guard let route = try Route.lookUp(address, flow, showsEntry: true) else { return nil }
+        return self.device != nil && route.interface == self.device ? nil : route
     }
 }

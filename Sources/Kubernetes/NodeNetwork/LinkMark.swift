@@ -7,9 +7,13 @@ package enum LinkMark {
         intercept.mark >= .max - 1 ? .max - 2 : intercept.mark + 2
     }
 
-    /// The mark for links to servers; 0 if it would change their route, which could cut the worker off. It asks the kernel.
+    /// The mark for links to servers; 0 if it could change their route, and so cut the worker off. It asks the kernel.
+    ///
+    /// `NodeRules` hides the mark from other programs' firewalls. The kernel gets those rules before the device.
     package static func usable(_ intercept: InterceptSettings) -> UInt32 {
-        Self.rival(intercept) == nil ? Self.value(intercept) : 0
+        // A process that cannot use netlink cannot set a mark either.
+        guard (try? Interface.named(NodeNetworkSettings.interface)) != nil, NodeKernel.matchesSockets else { return 0 }
+        return Self.rival(intercept) == nil ? Self.value(intercept) : 0
     }
 
     static func rival(_ intercept: InterceptSettings) -> RoutingRule? {

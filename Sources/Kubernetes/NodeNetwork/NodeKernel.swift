@@ -9,7 +9,7 @@ import Settings
 package struct NodeKernel: Sendable {
     private var installed: (ruleset: Ruleset, listing: Nftables.Listing)?
 
-    /// Whether nftables has `Statement.boundSocket`.
+    /// Whether nftables has the statements for sockets. False in a process that may not change it.
     static let matchesSockets: Bool = {
         let chain = Ruleset.Chain("input", .filter, .input, priority: 0, [[.boundSocket]])
         // The error is the answer.
@@ -91,6 +91,7 @@ package struct NodeKernel: Sendable {
         // The configuration may be gone, but the rule for node_cidr still names the second table.
         let rule = try RoutingRule.all(.ipv4).first {
             RulePriorities.isOwn($0, tables: 256...(.max - 1)) && $0.table != nil && $0.destination != nil
+                && !RulePriorities.lastResort.contains($0.priority)
         }
         let tables: ClosedRange<UInt32> = (rule?.table.map(NodeRouteTables.init(full:)) ?? .init(InterceptSettings())).all
         try Self.removeRouting(.ipv4, tables)

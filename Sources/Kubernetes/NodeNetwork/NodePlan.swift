@@ -28,12 +28,12 @@ package struct NodePlan: Sendable {
     var ownRoutes: [IPAddress: Int] = [:]
     /// The hosts for which a route of this machine says `unreachable`, `prohibit` or `blackhole`.
     var blockedHosts: Set<IPAddress> = []
-    /// Whether the machine's own rules lead to a default route of this family, in whichever table.
+    /// Whether the machine's own rules lead to a default route of this family, in whichever table and for any source.
     var hasOwnDefaultRoute: Bool = true
     /// False while its uplink is down. Its routes then say nothing about what it reaches by itself.
     var isOnline: Bool = true
-    /// The interfaces of its default routes, in any table.
-    var defaultInterfaces: Set<UInt32> = []
+    /// The interfaces of its default routes, in any table, and of its routes to the servers.
+    var exits: Set<UInt32> = []
     /// The parts of `node_cidr` to which it has routes of its own, as through a VPN.
     var routedNetworks: [CIDR] = []
     /// The priority of another program's routing rule that would take the links' mark for its own.
@@ -161,9 +161,9 @@ package struct NodePlan: Sendable {
         return self.host.ipv6Uplinks.union(routers.compactMap(self.interface(onLinkWith:))).sorted()
     }
 
-    /// Those, and the interfaces of all other default routes, such as a PPP line's or a VPN's. Sorted.
+    /// The `uplinks`, and the `exits` without a router, such as a PPP line's or a VPN's. Sorted.
     var outerInterfaces: [String] {
-        self.defaultInterfaces.union(self.uplinks).compactMap { self.interfaceNames[$0] }.filter { !PodInterfaces.includes($0) }
+        self.exits.union(self.uplinks).compactMap { self.interfaceNames[$0] }.filter { !PodInterfaces.includes($0) }
             .sorted()
     }
 

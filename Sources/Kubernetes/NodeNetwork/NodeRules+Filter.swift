@@ -12,10 +12,10 @@ extension NodeRules {
         .init(countingPorts: "refused_\(transport)")
     }
 
-    mutating func addFilter(matchesSockets: Bool) {
+    mutating func addFilter() {
         self.addRefusal()
         self.addPorts()
-        self.addInput(matchesSockets: matchesSockets)
+        self.addInput()
         self.addForwarding()
     }
 
@@ -37,10 +37,10 @@ extension NodeRules {
         self.add(.init("from_workers", rules + [[Self.refuse]]))
     }
 
-    private mutating func addInput(matchesSockets: Bool) {
+    private mutating func addInput() {
         var rules: [Ruleset.Rule] = [[.established, .accept]]
         // A connection outlasts conntrack's memory of it.
-        if matchesSockets { rules.append([.transport(.tcp), .tcpAcknowledgement, .boundSocket, .accept]) }
+        if self.matchesSockets { rules.append([.transport(.tcp), .tcpAcknowledgement, .boundSocket, .accept]) }
         for port in self.plan.podPorts {
             let listening: Ruleset.Rule = [.transport(port.transport), .destinationPort(port.number...port.number), .accept]
             rules += self.each { [[.destination(in: $0.own)] + listening] }
@@ -59,8 +59,11 @@ extension NodeRules {
     private mutating func addForwarding() {
         var rules: [Ruleset.Rule] = self.trusted
         rules += self.each { family in [family.hosts, family.nodes].map { [.destination(in: $0), .goto("from_workers")] } }
-        rules += self.rules(forPods: .accept, otherwise: .goto("not_to_pods"))
-        self.add(.init("through_machine", rules))
+        rules += self.outerInterfaces.map { [.outputInterface($0), .goto("not_to_pods")] }
+        rules += self.each { [[.destination(in: $0.pods), .accept]] }
+        rules += self.lookalikes.map { [.outputInterface($0), .goto("not_to_pods")] }
+        rules += PodInterfaces.patterns.map { [.outputInterface($0), .accept] }
+        self.add(.init("through_machine", rules + [[.goto("not_to_pods")]]))
         // A NodePort may lead anywhere, and has kube-proxy's mark. The machine's own port forwarding needs `allow_ports`.
         let service: Ruleset.Rule = [.markBits(.max, mask: NodePlan.kubeProxyMark), .goto("original_ports")]
         let rewritten: [Ruleset.Rule] = ([service] + self.allowedPorts.map(Self.beforeDNAT)).map { [.destinationNAT] + $0 }

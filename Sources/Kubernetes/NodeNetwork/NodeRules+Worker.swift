@@ -33,9 +33,13 @@ extension NodeRules {
         // Conntrack takes a connection for new that is older than itself, such as the SSH session in which join runs.
         known += [[.transport(.tcp), .tcpAcknowledgement, .return], [.unanswered, .goto("new_to_hosts")]]
         self.add(.init("into_device", [[.mergeMark(self.plan.mark, keeping: NodePlan.kubeProxyMark)]]))
-        self.add(.init("new_to_hosts", new.map { $0 + [enter] }))
-        self.add(.init("to_hosts", [[.mark(LinkMark.value(self.plan.intercept)), .return]] + known))
-        self.add(.init("output", .route, .output, priority: -95, entry))
+        self.add(.init("admitted", new.map { $0 + [enter] }))
+        // A neighbour that routes through this machine keeps its path, because it may use only Services.
+        var origins: [Ruleset.Rule] = [[.destinationNAT, .goto("admitted")]]
+        origins += self.outerInterfaces.map { [.inputInterface($0), .return] }
+        self.add(.init("new_to_hosts", origins + [[.goto("admitted")]]))
+        self.add(.init("to_hosts", known))
+        self.add(.init("output", .route, .output, priority: -95, [[self.isLink, .return]] + entry))
         self.add(.init("from_pods", .filter, .prerouting, priority: -95, entry))
     }
 
@@ -58,36 +62,6 @@ extension NodeRules {
             rules.append([.outputInterface(self.device), .inputInterface(uplink), .drop])
         }
         self.add(.init("forward", .filter, .forward, priority: 0, rules))
-    }
-
-    /// Keeps a link from depending on what it carries. If a server's address is also a Service's, as behind the cluster's own
-    /// ingress, kube-proxy sends the link to a pod.
-    ///
-    /// Such a SYN is dropped, and its destination is exempt from DNAT when TCP repeats it. Exempting every link would also bypass the
-    /// NAT that one may need, such as a transparent proxy's.
-    mutating func addLinkGuard() {
-        let mark: UInt32 = LinkMark.value(self.plan.intercept)
-        let capture = Statement.goto("captured_link")
-        var learning: [Ruleset.Rule] = []
-        var exempting: [Ruleset.Rule] = []
-        for family in self.families.map(\.plan.family) {
-            let captured = Ruleset.NamedSet(learningAddresses: "captured", family)
-            self.ruleset.sets.append(captured)
-            learning.append([.family(family), .learnOriginalDestination(in: captured), .drop])
-            exempting.append([.mark(mark), .destination(in: captured), .keepDestination(family)])
-        }
-        self.add(.init("captured_link", learning))
-        self.add(.init("link_nat", .nat, .output, priority: -110, exempting))
-        // kube-proxy's own mark shows a Service wherever its endpoint is. The route shows one of any other program.
-        let rewritten: Ruleset.Rule = [.unanswered, .destinationNAT]
-        if mark & NodePlan.kubeProxyMark == 0 {
-            let byKubeProxy: Ruleset.Rule = [.mark(mark | NodePlan.kubeProxyMark)] + rewritten
-            self.add(.init("link_output", .filter, .output, priority: -98, [byKubeProxy + [capture]]))
-        }
-        let toPods: [Ruleset.Rule] = self.rules(forPods: capture, otherwise: .return)
-        self.add(.init("rewritten_link", [[.outputInterface(self.device), capture]] + toPods))
-        let byAnother: Ruleset.Rule = [.mark(mark)] + rewritten
-        self.add(.init("link_postrouting", .filter, .postrouting, priority: 0, [byAnother + [.goto("rewritten_link")]]))
     }
 
     /// Of what takes the route of last resort, all but Nodes and Services fail at once, as they did without that route.

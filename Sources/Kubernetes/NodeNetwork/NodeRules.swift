@@ -31,13 +31,15 @@ struct NodeRules {
     let plan: NodePlan
     let device: String = NodeNetworkSettings.interface
     let families: [Family]
+    /// Whether the kernel has the statements for sockets.
+    let matchesSockets: Bool
 
-    /// - Parameter matchesSockets: whether the kernel has `Statement.boundSocket`.
-    init(plan: NodePlan, ipv6: NodePlan? = nil, matchesSockets: Bool = true) {
+    init(plan: NodePlan, ipv6: NodePlan? = nil, matchesSockets: Bool) {
         self.plan = plan
+        self.matchesSockets = matchesSockets
         self.families = [plan, ipv6].compactMap { $0.map(Family.init) }
         self.ruleset.sets = self.families.flatMap { [$0.own, $0.hosts, $0.nodes, $0.pods] }
-        self.addFilter(matchesSockets: matchesSockets)
+        self.addFilter()
         self.addSourceNAT()
         self.addLeakGuard()
         if plan.side == .server {
@@ -46,7 +48,7 @@ struct NodeRules {
         } else {
             if plan.isRemote { self.addSteering() }
             self.addNeighbourGuard()
-            self.addLinkGuard()
+            if matchesSockets { self.addLinkRules() }
             self.addLastResortGuard()
         }
     }
@@ -63,14 +65,7 @@ struct NodeRules {
 
     var outerInterfaces: [String] { Set(self.families.flatMap(\.plan.outerInterfaces)).sorted() }
 
-    /// Rules for a packet that has been routed, which tell by a list whether it goes to a pod.
-    func rules(forPods verdict: Statement, otherwise: Statement) -> [Ruleset.Rule] {
-        let lookalikes: [String] = self.plan.interfaceNames.values.filter(PodInterfaces.isLookalike).sorted()
-        var rules: [Ruleset.Rule] = (lookalikes + self.outerInterfaces).map { [.outputInterface($0), otherwise] }
-        rules += PodInterfaces.patterns.map { [.outputInterface($0), verdict] }
-        rules += self.each { [[.destination(in: $0.pods), verdict]] }
-        return rules + [[otherwise]]
-    }
+    var lookalikes: [String] { self.plan.interfaceNames.values.filter(PodInterfaces.isLookalike).sorted() }
 
     /// No other source than this machine's would get a reply.
     private mutating func addSourceNAT() {
@@ -81,6 +76,12 @@ struct NodeRules {
                 early.append(match + [.sourceNAT(family.plan.assignment.address)])
             } else {
                 late += [[.outputInterface(self.device), .source(in: family.own), .return], match + [.masquerade]]
+            }
+        }
+        if self.plan.isRemote {
+            // A UDP socket that was connected by the route of last resort keeps the node address when the real route comes.
+            for interface in self.outerInterfaces {
+                late += self.each { [[.outputInterface(interface), .source(in: $0.own), .transport(.udp), .masquerade]] }
             }
         }
         // Before kube-proxy and the CNI. On a device without an address, their masquerading would take any interface's.

@@ -5,11 +5,11 @@ import Settings
 enum WorkerDiagnosis {
     /// - Parameter mark: of intercepted packets.
     static func findings(_ facts: WorkerFacts, mark: UInt32) -> [Finding] {
-        Self.interception(facts.interception, mark: "0x" + String(mark, radix: 16)) + [Self.kubelet(facts)]
+        Self.interception(facts, mark: "0x" + String(mark, radix: 16)) + [Self.kubelet(facts)]
     }
 
-    private static func interception(_ interception: WorkerFacts.Interception, mark: String) -> [Finding] {
-        switch interception {
+    private static func interception(_ facts: WorkerFacts, mark: String) -> [Finding] {
+        switch facts.interception {
         case .off: return [Finding(.interception, .skipped, "intercept_apiserver is false")]
         case .unsupported(let reason): return [Finding(.interception, .fault, reason)]
         case .unknown(let reason): return [Finding(.interception, .skipped, reason)]
@@ -18,9 +18,20 @@ enum WorkerDiagnosis {
                 let remedy = "run gotunnelctl doctor on a server, which needs server.kubernetes, and see the client's log"
                 return [Finding(.interception, .fault, "no address of the apiserver is intercepted", remedy: remedy)]
             }
-            let summary = "the apiserver answers at \(routes.map(\.0.destination).joined(separator: ", "))"
-            return routes.compactMap { Self.problem(of: $0, $1, mark: mark) }.limited()
-                .orIfEmpty(Finding(.interception, .ok, summary))
+            let routed: [(RouteRow, TLSOutcome)] = routes.filter { !facts.unrouted.contains($0.0.destination) }
+            guard !routed.isEmpty else {
+                return [
+                    Finding(
+                        .interception, .fault, "this machine has no route to any address of the apiserver",
+                        remedy: "add a default route: only a connection that has some route can be intercepted")
+                ]
+            }
+            let summary = "the apiserver answers at \(routed.map(\.0.destination).joined(separator: ", "))"
+            let unrouted: [Finding] = facts.unrouted.sorted().map {
+                Finding(.interception, .skipped, about: $0, "this machine has no route there")
+            }
+            return routed.compactMap { Self.problem(of: $0, $1, mark: mark) }.limited()
+                .orIfEmpty(Finding(.interception, .ok, summary)) + unrouted
         }
     }
 

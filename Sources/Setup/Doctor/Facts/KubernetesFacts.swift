@@ -88,4 +88,6 @@ struct WorkerFacts: Sendable {
     var interception: Interception
     var kubelet: HostPort
     var kubeletOutcome: TLSOutcome
+    /// The intercepted addresses to which this machine has no route, as for lack of their address family.
+    var unrouted: Set<String> = []
 }

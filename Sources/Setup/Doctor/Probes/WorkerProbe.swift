@@ -2,7 +2,9 @@ import Addresses
 import AdminClient
 import AdminModel
 import Intercept
+import NIOCore
 import Settings
+import TunnelTransport
 
 /// Connects to the apiserver's addresses as the kubelet would, and to the kubelet as the client would.
 struct WorkerProbe {
@@ -14,7 +16,19 @@ struct WorkerProbe {
     func facts() async -> WorkerFacts {
         let probe = TLSProbe(timeout: self.timeout)
         async let kubelet = probe.handshake(with: self.settings.kubelet)
-        return await WorkerFacts(interception: self.interception(probe), kubelet: self.settings.kubelet, kubeletOutcome: kubelet)
+        var facts = await WorkerFacts(
+            interception: self.interception(probe), kubelet: self.settings.kubelet, kubeletOutcome: kubelet)
+        if case .routes(let routes) = facts.interception {
+            facts.unrouted = Set(routes.map(\.0.destination).filter(Self.lacksRoute))
+        }
+        return facts
+    }
+
+    private static func lacksRoute(to destination: String) -> Bool {
+        // A name is no address, and is judged by its handshake.
+        guard let target = HostPort(destination), let address = try? SocketAddress(ipAddress: "\(target.host)", port: target.port)
+        else { return false }
+        return Uplink().source(toward: address) == nil
     }
 
     private func interception(_ probe: TLSProbe) async -> WorkerFacts.Interception {

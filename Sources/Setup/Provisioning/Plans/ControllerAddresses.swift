@@ -35,6 +35,11 @@ package struct ControllerAddresses: Sendable, Equatable {
                 listen: listen ?? (isLiteral ? moved(earlier?.listen) : nil))
         }
 
+        /// The advertised DNS names.
+        fileprivate var names: Set<Host> {
+            Set(advertise.compactMap { Self.parts($0)?.host }.filter { IPAddress($0.description) == nil })
+        }
+
         private static func parts(_ text: String) -> (host: Host, port: Int?)? {
             Host(typed: text).map { ($0, nil) } ?? (try? AddressForm(.listener).parse(text).get()).map { ($0.host, $0.port) }
         }
@@ -57,7 +62,8 @@ package struct ControllerAddresses: Sendable, Equatable {
         let advertise = given.advertise.isEmpty ? earlier?.advertise ?? [] : given.advertise
         let (peer, listen) = (given.peer ?? earlier?.peer, given.listen ?? earlier?.listen)
         var options = Options(advertise: advertise, peer: peer, listen: listen)
-        options.namesHaveIPv6 = earlier?.advertise == advertise ? earlier?.namesHaveIPv6 : given.namesHaveIPv6
+        options.namesHaveIPv6 = given.namesHaveIPv6
+        if let earlier, options.names.isSubset(of: earlier.names) { options.namesHaveIPv6 = earlier.namesHaveIPv6 }
         self.options = options
         let keys = [
             ("advertise", !given.advertise.isEmpty), ("cluster.advertise", given.peer != nil), ("addr", given.listen != nil),

@@ -15,7 +15,7 @@ package struct Uplink: Sendable, Equatable {
     /// The source address that a connection to `remote` would get now; nil if there is no route.
     ///
     /// Connecting a UDP socket looks up the route and sends nothing. Unlike netlink, it works in the sandbox of the systemd units.
-    func source(toward remote: SocketAddress) -> SocketAddress? {
+    package func source(toward remote: SocketAddress) -> SocketAddress? {
         try? self.withSocket(remote.protocol) { descriptor in
             try checked(remote.withSockAddr { connect(descriptor, $0, socklen_t($1)) }, "connect")
             return ListeningSocket.address(of: descriptor)
@@ -40,9 +40,8 @@ package struct Uplink: Sendable, Equatable {
     /// Sets the interface and the mark.
     func configure(_ descriptor: CInt) throws {
         if self.mark != 0 {
-            let result: CInt = setsockopt(descriptor, SOL_SOCKET, SO_MARK, [self.mark], socklen_t(MemoryLayout<UInt32>.size))
-            // A process without the capability, such as a user's `doctor`, carries no packets and must still be able to dial.
-            if result != 0, errno != EPERM { throw IOError(errnoCode: errno, reason: "setsockopt") }
+            try checked(
+                setsockopt(descriptor, SOL_SOCKET, SO_MARK, [self.mark], socklen_t(MemoryLayout<UInt32>.size)), "setsockopt")
         }
         guard let interface = self.interface else { return }
         try checked(setsockopt(descriptor, SOL_SOCKET, SO_BINDTODEVICE, interface, socklen_t(interface.utf8.count)), "setsockopt")

@@ -41,7 +41,12 @@ extension LinkServer {
             bootstrap = bootstrap.serverChannelOption(
                 ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 0)
         }
-        return inherited.map { bootstrap.withBoundSocket($0) } ?? bootstrap.bind(host: host, port: port)
+        if let inherited { return bootstrap.withBoundSocket(inherited) }
+        do {
+            return bootstrap.bind(to: try SocketAddress(listeningAt: host, port: port))
+        } catch {
+            return group.any().makeFailedFuture(error)
+        }
     }
 
     /// Accepts a link that a peer forwards from `source`, and takes over `socket`, one end of a socket pair.

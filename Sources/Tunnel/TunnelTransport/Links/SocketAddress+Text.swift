@@ -14,6 +14,11 @@ extension SocketAddress {
 }
 
 extension SocketAddress {
+    /// Only a name is looked up. getaddrinfo would refuse `::` on a machine that has no IPv6 address at the moment.
+    package init(listeningAt host: String, port: Int) throws {
+        self = try (try? SocketAddress(ipAddress: host, port: port)) ?? SocketAddress.makeAddressResolvingHost(host, port: port)
+    }
+
     /// The inverse of `shortText` for an IP address and port.
     init?(shortText text: String) {
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()) else { return nil }
