@@ -85,6 +85,7 @@ FAST = [
         as_root(system("paths -m 'not long'"), Load.WAITING),
         as_root(system("path_choice -m 'not long'"), Load.WAITING, "choice"),
     ]),
+    Suite("hosts", "generated machines keep what they had", DEBUG, 1200, [as_root(system("hosts"), Load.WAITING)]),
     Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
         as_root(f"scripts/test-systemd '{UNDER_SYSTEMD}'", Load.WAITING, "services"),
@@ -132,7 +133,10 @@ LONG = [
     Suite("platforms", "glibc 2.34, emulated arm64, systemd 247", ["release", "arm64"], 900, [
         as_root(system("platforms Tests/System/quick_start -m platforms")),
     ]),
-    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", DEBUG, 5400, [as_root(system("guest"))]),
+    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", DEBUG, 9000, [
+        Job(system("guest -m 'not root'"), name="build of 0.5.0"),
+        as_root(system("guest -m root")),
+    ]),
     Suite("chaos-release", "five scenarios under an apiserver's traffic", RELEASE, 1500, [
         as_root("DURATION=40s scripts/chaos short"),
     ]),
@@ -142,6 +146,10 @@ LONG = [
     Suite("system-long", "the slow tests of node-network, paths and remote", DEBUG, 1200, [
         as_root(system(f"{folder} -m long"), Load.WAITING, folder)
         for folder in ("paths", "path_choice", "node_network", "remote")
+    ]),
+    Suite("hosts-long", "200 generated workers and controllers", DEBUG, 3600, [
+        as_root(f"HOSTS_SEEDS={seeds} " + system("hosts/test_generated.py"), Load.WAITING, seeds)
+        for seeds in ("0-49", "50-99", "100-149", "150-199")
     ]),
     Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [as_root(system("life -m long"))]),
     Suite("remedies", "following doctor ends each fault", DEBUG, 3600, [as_root(system("remedies"))]),

@@ -31,6 +31,11 @@ def start_apiserver(directory: Path, endpoints: list[str], nodes: list[kubeapi.O
     return api
 
 
+def start_kubelet(directory: Path) -> kubeapi.FakeAPI:
+    """Answers by TLS at the kubelet's port, which is all that `doctor` asks of one. Start an apiserver first."""
+    return kubeapi.FakeAPI(10250, directory / "api.crt", directory / "api.key", TOKEN, host="0.0.0.0")
+
+
 def kubectl_script(directory: Path, answers: dict[str, object]) -> str:
     """`answers` has the output for the command lines that contain each key. It takes no apiserver for ready."""
     usual: dict[str, object] = {

@@ -86,7 +86,8 @@ class FakeAPI:
     """The API may return fewer items than `limit`."""
     RETRY_AFTER = 2
 
-    def __init__(self, port: int, certificate: Path, key: Path, token: str) -> None:
+    def __init__(self, port: int, certificate: Path, key: Path, token: str, host: str = LOOPBACK) -> None:
+        self.host = host
         self.port = port
         self.token = token
         self.requests: list[Request] = []
@@ -243,7 +244,7 @@ def _cut(connection: socket.socket) -> None:
 
 class _Server(ThreadingHTTPServer):
     def __init__(self, api: FakeAPI) -> None:
-        super().__init__((LOOPBACK, api.port), _Handler)
+        super().__init__((api.host, api.port), _Handler)
         self.api = api
         self.connections: list[socket.socket] = []
 

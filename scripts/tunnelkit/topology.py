@@ -34,7 +34,7 @@ class Topology:
         if name not in self._namespaces:
             run(*self._within, "ip", "netns", "add", name)
             self._namespaces[name] = self._root / "run/netns" / name
-            self._ip(name, "link set lo up")
+            self.ip(name, "link set lo up")
             run(*self.launcher(name), "sysctl", "-ew", *SYSCTLS)
         return self._namespaces[name]
 
@@ -51,14 +51,14 @@ class Topology:
         """Runs a command there. `ip netns exec` would copy the mount table, which is slow with a thousand namespaces."""
         return ["nsenter", f"--net={self.namespace(name)}"]
 
-    def _ip(self, name: str, *lines: str) -> None:
+    def ip(self, name: str, *lines: str) -> None:
         run(*self.launcher(name), "ip", "-batch", "-", input="".join(f"{line}\n" for line in lines))
 
     def lan(self, router: str, gateway: str) -> None:
         """A bridge for the /24 around the router's address `gateway`."""
         bridge = lan_of(gateway)
         self._lans.add((router, bridge))
-        self._ip(router, f"link add {bridge} up address 02:00:00:00:00:01 type bridge", f"address add {gateway}/24 dev {bridge}")
+        self.ip(router, f"link add {bridge} up address 02:00:00:00:00:01 type bridge", f"address add {gateway}/24 dev {bridge}")
 
     def host(self, name: str, address: str, router: str = INTERNET, gateway: int = 1, ipv6: str = "") -> None:
         """Plugs eth0 into the router's LAN for the address, where the router has the number `gateway`.
@@ -73,9 +73,9 @@ class Topology:
             attempt(*self.launcher(router), "ip", "link", "delete", "dev", name)
         self.addresses[name] = address
         mac = ":".join(f"{byte:02x}" for byte in b"\x02\x00" + ip_interface(address).packed)
-        self._ip(router, f"link add name {name} up master {bridge} type veth peer name eth0 address {mac} "
+        self.ip(router, f"link add name {name} up master {bridge} type veth peer name eth0 address {mac} "
                          f"netns {self.namespace(name)}")
-        self._ip(name, f"address add {address}/24 dev eth0", "link set eth0 up", f"route add default via {via}")
+        self.ip(name, f"address add {address}/24 dev eth0", "link set eth0 up", f"route add default via {via}")
         if ipv6:
             self.add_ipv6(name, ipv6, router)
 
@@ -83,10 +83,10 @@ class Topology:
         """For a host that is plugged in already. If the router is a site's, its uplink gets a route to the /64, without NAT."""
         network = ip_interface(f"{address}/64").network
         self.ipv6_addresses[name] = address
-        self._ip(router, f"address replace {network[1]}/64 dev {lan_of(self.addresses[name])} nodad")
-        self._ip(name, f"address add {address}/64 dev eth0 nodad", f"route add default via {network[1]}")
+        self.ip(router, f"address replace {network[1]}/64 dev {lan_of(self.addresses[name])} nodad")
+        self.ip(name, f"address add {address}/64 dev eth0 nodad", f"route add default via {network[1]}")
         if router in self.ipv6_addresses:
-            self._ip(INTERNET, f"route replace {network} via {self.ipv6_addresses[router]}")
+            self.ip(INTERNET, f"route replace {network} via {self.ipv6_addresses[router]}")
 
     def site(self, router: str, outside: str, uplink: str = INTERNET, **hosts: str) -> None:
         """Hosts behind a NAT that chooses ports at random, which no simultaneous open crosses; see also `set_nat`.
@@ -110,9 +110,9 @@ class Topology:
     def cable(self, device: str, **ends: str) -> None:
         """Joins two namespaces, each with its address in a /24. The device has the same name in both."""
         one, other = ends
-        self._ip(one, f"link add {device} type veth peer name {device} netns {self.namespace(other)}")
+        self.ip(one, f"link add {device} type veth peer name {device} netns {self.namespace(other)}")
         for name, address in ends.items():
-            self._ip(name, f"address add {address}/24 dev {device}", f"link set {device} up")
+            self.ip(name, f"address add {address}/24 dev {device}", f"link set {device} up")
 
     def line(self, children: Children, process: str, ends: dict[str, str], mbit: float, round_trip_ms: float, queue_bytes: int,
              loss_percent: float = 0) -> None:
@@ -140,8 +140,8 @@ class Topology:
     @contextmanager
     def unplugged(self, host: str, router: str = INTERNET) -> Iterator[None]:
         """Unlike `cut`, it also stops ARP and leaves the host's rules alone. eth0 keeps its carrier."""
-        self._ip(router, f"link set {host} nomaster")
+        self.ip(router, f"link set {host} nomaster")
         try:
             yield
         finally:
-            self._ip(router, f"link set {host} master {lan_of(self.addresses[host])}")
+            self.ip(router, f"link set {host} master {lan_of(self.addresses[host])}")

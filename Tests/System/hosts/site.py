@@ -1,0 +1,139 @@
+"""A situation's controller c1 and worker w1, with a plain worker w2 that tries what they open."""
+
+from concurrent.futures import ThreadPoolExecutor
+from itertools import product
+
+from tunnelkit import distribution, kubeapi
+from tunnelkit.commands import TIMEOUT
+from tunnelkit.hosts import SSH_PORT, connect, run, serve
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.topology import INTERNET
+from tunnelkit.world import PORT
+
+from .host import ALLOWED_PORT, BOTH, IN_NODE_CIDR, OFFICE, WEBSITE, Forwarded, Host, Network, endpoint, keyword
+from .parts import Link, Overlap
+
+PRIVATE = Network("10.0.0", "fd00:10")
+SERVICE = {4: "10.96.0.7", 6: "fd00:96::7"}
+REMOTE_PODS = Network("10.244.9", "fd00:244:9")
+
+
+def answer(path, timeout=TIMEOUT):
+    """Who answers a connection from a place to an address and port, and whom it sees; None if none is made."""
+    try:
+        with connect(*path, timeout=timeout) as connection:
+            connection.settimeout(TIMEOUT)
+            return connection.recv(100).decode()
+    except OSError:
+        return None
+
+
+def answers(timeouts):
+    """Tries all of these paths at once."""
+    with ThreadPoolExecutor(len(timeouts)) as pool:
+        return dict(zip(timeouts, pool.map(answer, timeouts, timeouts.values()), strict=True))
+
+
+class Site:
+    def __init__(self, world, situation):
+        self.world = world
+        self.situation = situation
+        self.kubelets = []
+        self.families = BOTH if situation.is_dual_stack else (4,)
+        world.host("w2", "100.99.0.2")
+        world.ip(INTERNET, *(f"address add {address} dev lo" for address in (*WEBSITE.values(), OFFICE, IN_NODE_CIDR)))
+        # A veth that stands in for PPP still asks by ARP.
+        run(INTERNET, "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.all.proxy_arp=1")
+        serve(INTERNET, SSH_PORT)
+        self.c1 = Host(world, "c1", 1, situation.controller)
+        self.w1 = Host(world, "w1", 2, situation.worker)
+        self.hosts = self.c1, self.w1
+        self.disturbed = [host for host in self.hosts if host.name in situation.disturbed]
+        if situation.has_private_internal_ip:
+            neighbour = "w1" if situation.link is Link.ORDINARY_NODE else "switch"
+            self.c1.connect(PRIVATE, ("c1", "cluster0"), (neighbour, "cluster0"))
+        if situation.link is Link.TRANSPARENT_PROXY:
+            self._add_transparent_proxy()
+
+    def _add_transparent_proxy(self):
+        for version in self.c1.parts.families:
+            family = keyword(version)
+            server = self.c1.uplink.machine[version]
+            run(INTERNET, f"""nft table {family} provider {{ chain in {{ type nat hook prerouting priority -100 ;
+                iifname "w1-*" tcp dport 17000 drop ; tcp dport 3129 dnat to {endpoint(server, 17000)} ; }} ; }}""")
+            self.w1.nft(f"""table {family} proxy {{ chain out {{ type nat hook output priority -100
+                tcp dport 17000 dnat to {endpoint(WEBSITE[version], 3129)}; }}; }}""")
+
+    def set_up(self):
+        world = self.world
+        internal_ips = PRIVATE.router if self.situation.has_private_internal_ip else self.c1.uplink.machine
+        world.addresses["c1"] = internal_ips[4]
+        if self.situation.is_dual_stack:
+            world.ipv6_addresses["c1"] = internal_ips[6]
+        world.start_kubernetes("c1")
+        for host in self.hosts:
+            with network_namespace(host.name):
+                self.kubelets.append(distribution.start_kubelet(world.directory))
+        self._register(self.c1, distribution.controller_node, internal_ips)
+        advertised = [f"--advertise={endpoint(self.c1.uplink.machine[version], 17000)}" for version in self.c1.parts.families]
+        world.machine("c1", "server").set_up("init", "--kubeconfig", world.directory / "admin.yaml", *advertised, "--yes")
+        world.set_settings(f"kubernetes: {{allow_ports: [{ALLOWED_PORT}, {Forwarded.ALLOWED_CONTAINER}], "
+                           f"pod_ports: {str(self.situation.opens_pod_ports).lower()}}}")
+        world.join("w2")
+        self._join()
+        self.wait_until_linked()
+        self._register(self.w1, kubeapi.node, {version: world.node("w1", version) for version in self.families})
+
+    def stop_kubernetes(self):
+        """Their threads poll, which adds up over many seeds."""
+        for api in *self.world.apis, *self.kubelets:
+            api.stop()
+
+    def _join(self):
+        options = []
+        if self.situation.link is Link.DIALLED:
+            options = ["--dial", endpoint(self.w1.uplink.machine[self.w1.parts.families[0]], PORT)]
+        elif self.situation.link is Link.ORDINARY_NODE:
+            self._register(self.w1, kubeapi.node, PRIVATE.machine)
+            options = ["--node-ip", PRIVATE.machine[4]]
+        self.world.join("w1", *options)
+
+    def _register(self, host, make_node, addresses):
+        node = make_node(host.name, *(addresses[version] for version in self.families))
+        self.world.put(kubeapi.NODES, node | {"spec": {"podCIDRs": [host.pod_cidrs[version] for version in self.families]}})
+
+    def start_kube_proxy(self, masquerades=True):
+        """w1 gets a Service whose endpoint is w2. The pod of an ingress is as silent as it is while no link is up."""
+        self.w1.connect(REMOTE_PODS, ("w1", "flannel.1"), ("overlay", "eth0"))
+        run("overlay", "nft table inet silent { chain in { type filter hook input priority 0 ; meta l4proto tcp drop ; } ; }")
+        self.world.ip("overlay", *(f"route add default via {router}" for router in REMOTE_PODS.router.values()))
+        rules = ""
+        for version in self.families:
+            family = keyword(version)
+            rules += f"{family} daddr {SERVICE[version]} dnat {family} to {self.world.node('w2', version)}\n"
+            if self.situation.link is Link.INGRESS:
+                mark = "meta mark set meta mark | 0x4000" if masquerades else ""
+                rules += (f"{family} daddr {self.c1.uplink.machine[version]} tcp dport 17000 {mark} "
+                          f"dnat {family} to {REMOTE_PODS.machine[version]}\n")
+        self.w1.nft(f"table inet kube-proxy {{ chain out {{ type nat hook output priority -100; {rules} }}; }}")
+
+    def stop_kube_proxy(self):
+        run("w1", "ip link delete flannel.1", "nft delete table inet kube-proxy")
+
+    def wait_until_linked(self):
+        self.world.wait_for_links("w1", 1)
+        for version, pair in product(self.families, [("w1", "c1"), ("w2", "c1"), ("w1", "w2")]):
+            self.world.wait_until_connected(*pair, version)
+
+    def own_paths(self):
+        """The connections that the machines have, or lack, without gotunnel."""
+        paths = []
+        for host, other in self.hosts, reversed(self.hosts):
+            outside = [*WEBSITE.values(), OFFICE, *other.uplink.machine.values()]
+            if host.parts.overlap is Overlap.ROUTE_INTO_NODE_CIDR:
+                outside.append(IN_NODE_CIDR)
+            paths += product([host.name, *host.behind], outside, [SSH_PORT])
+            paths += product([INTERNET], [*host.uplink.machine.values(), *host.second.machine.values()], [SSH_PORT, *Forwarded])
+            for (name, network), version in product(host.behind.items(), BOTH):
+                paths += [(host.name, network.machine[version], ALLOWED_PORT), (name, network.router[version], SSH_PORT)]
+        return paths

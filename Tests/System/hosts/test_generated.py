@@ -1,0 +1,197 @@
+"""Generated machines go through join, crashes, outages and leave. What they did before join is the expectation."""
+
+from contextlib import ExitStack
+from itertools import product
+
+import pytest
+from tunnelkit.commands import TIMEOUT, wait_for
+from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, assert_saved_ruleset_loads, connect, kernel_state, run
+from tunnelkit.topology import INTERNET
+
+from support.doctor import doctor
+
+from .conftest import FAST_SEEDS
+from .host import ALLOWED_PORT, BOTH, Forwarded
+from .parts import DefaultRoute, Link, Part, generate
+from .site import SERVICE, Site, answer, answers
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+
+# Seconds after which a connection counts as not made. The kernel makes these by itself, so load does not delay them.
+SILENCE = 0.2
+SILENCE_OF_NEW_NEIGHBOURS = 4
+
+
+class Journey:
+    def __init__(self, site):
+        self.site = site
+        self.world = site.world
+        self.situation = site.situation
+        self.before = answers(dict.fromkeys(site.own_paths(), SILENCE_OF_NEW_NEIGHBOURS))
+        self.states = self.kernel_states()
+        self.logins = {}
+
+    def kernel_states(self):
+        return [sorted(kernel_state(host.name).splitlines()) for host in self.site.hosts]
+
+    def log_in(self, stack):
+        """Opens connections that must outlast everything."""
+        for path, said in self.before.items():
+            if said and path[0] in ("w1", "c1", INTERNET) and path[2] == SSH_PORT and not path[1].startswith("198.19."):
+                self.logins[path] = stack.enter_context(connect(*path))
+                self.logins[path].recv(100)
+        assert self.logins
+
+    def speak(self):
+        for connection in self.logins.values():
+            connection.send(b"!")
+
+    def assert_logins_answer(self):
+        assert [path for path, connection in self.logins.items() if connection.recv(1) != b"!"] == []
+
+    def assert_no_default_route(self):
+        for host, version in product(self.site.hosts, BOTH):
+            assert "gotunnel0" not in run(host.name, f"ip -{version} route show default")
+
+    def assert_nothing_differs(self, except_in=None):
+        self.assert_no_default_route()
+        expected = {path: said for path, said in self.before.items() if not (except_in and path[1].startswith(except_in))}
+        found = answers({path: TIMEOUT if said else SILENCE for path, said in expected.items()})
+        assert {path: (said, found[path]) for path, said in expected.items() if found[path] != said} == {}
+
+    def assert_all_works(self):
+        self.site.wait_until_linked()
+        self.wait_until_the_daemons_have_looked()
+        self.assert_nothing_differs()
+        for version in self.site.families:
+            self.assert_services_work(version)
+
+    def assert_services_work(self, version):
+        def reaches(place, address, name):
+            said = f"{name} {self.world.node('w1', version)}"
+            wait_for(f"{place} reaches {address}", lambda: answer((place, address, TRANSFER_PORT), 1) == said)
+
+        reaches("w1-pod", self.world.node("w2", version), "w2")
+        if self.situation.link is Link.ORDINARY_NODE:
+            return
+        reaches("w1-pod", self.world.node("c1", version), "c1")
+        worker = self.situation.worker
+        if version in worker.families or worker.default_route is not DefaultRoute.ABOVE_UNREACHABLE:
+            reaches("w1", SERVICE[version], "w2")
+
+    def assert_only_the_named_ports_are_open(self):
+        # w2 reaches a public InternalIP by itself, so it tries the controller's node address.
+        targets = {self.world.node("w1", version): "w1" for version in self.site.families}
+        targets[self.world["c1"].node_address()] = "c1"
+        for address, name in targets.items():
+            expected = {ALLOWED_PORT: name, Forwarded.ALLOWED_CONTAINER: f"{name}-container"}
+            if self.situation.opens_pod_ports:
+                expected[Forwarded.HOST_PORT] = f"{name}-pod"
+                wait_for(f"{name} knows its pod", lambda address=address: answer(("w2", address, Forwarded.HOST_PORT), 1))
+            found = answers({("w2", address, port): TIMEOUT for port in (SSH_PORT, ALLOWED_PORT, *Forwarded)})
+            assert {path[2]: said.split()[0] for path, said in found.items() if said} == expected
+
+    def assert_the_provider_reaches_no_node(self):
+        """It routes w2's address through w1."""
+        if 4 in self.situation.worker.families:
+            route = f"{self.world.node('w2')} via {self.site.w1.uplink.machine[4]}"
+            run(INTERNET, f"ip route add {route}")
+            assert answer((INTERNET, self.world.node("w2"), TRANSFER_PORT), SILENCE) is None
+            run(INTERNET, f"ip route delete {route}")
+
+    def assert_doctor_finds_no_fault(self):
+        for host in self.site.hosts:
+            assert [line for line in doctor(self.world[host.name], None) if line.startswith("fault")] == []
+
+    def kill(self):
+        for host in self.site.disturbed:
+            self.world.children.kill(host.name)
+
+    def start(self):
+        for host in self.site.disturbed:
+            self.world[host.name].start()
+
+    def unplug(self):
+        for host in self.site.disturbed:
+            host.unplug()
+
+    def plug_in(self, routed=BOTH):
+        for host in self.site.disturbed:
+            host.plug_in(routed)
+
+    def wait_until_the_daemons_have_looked(self):
+        """A daemon checks the machine whenever a rule goes. The check that restores it a second time follows a whole new one."""
+        for host in self.site.disturbed * 2:
+            rule = f"to {self.world[host.name].node_address()}"
+            run(host.name, f"ip rule delete {rule}")
+            wait_for("the rule is back", lambda host=host, rule=rule: f"{rule} goto" in run(host.name, "ip rule"))
+
+    def crash(self):
+        self.kill()
+        self.assert_nothing_differs()
+        self.unplug()
+        self.plug_in()
+        self.assert_nothing_differs()
+        self.start()
+
+    def bounce_the_uplink(self):
+        self.unplug()
+        self.wait_until_the_daemons_have_looked()
+        self.assert_no_default_route()
+        self.plug_in()
+
+    def boot_before_the_routes_and_crash(self):
+        late = self.situation.late_families
+        self.kill()
+        self.unplug()
+        for host in self.site.disturbed:
+            run(host.name, "ip link delete gotunnel0", "nft delete table inet gotunnel_nodes")
+        self.plug_in(set(BOTH) - set(late))
+        self.start()
+        for host in self.site.disturbed:
+            wait_for("the device is up", self.world[host.name].node_address)
+        self.speak()
+        self.kill()
+        for host in self.site.disturbed:
+            host.add_routes(late)
+        # As the manual says, only a daemon that runs can give a part of node_cidr back.
+        self.assert_nothing_differs(except_in="198.19.201.")
+        self.assert_logins_answer()
+        self.start()
+
+    def leave(self):
+        self.site.stop_kube_proxy()
+        for name in "w1", "w2", "c1":
+            self.world.must(name, "leave")
+        self.assert_nothing_differs()
+        assert self.kernel_states() == self.states
+
+
+def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
+    situation = generate(seed)
+    print(situation)
+    site = Site(world, situation)
+    journey = Journey(site)
+    with ExitStack() as stack:
+        journey.log_in(stack)
+        stack.callback(site.stop_kubernetes)
+        site.set_up()
+        site.start_kube_proxy()
+        journey.assert_all_works()
+        journey.assert_only_the_named_ports_are_open()
+        journey.assert_the_provider_reaches_no_node()
+        journey.assert_doctor_finds_no_fault()
+        for host in site.hosts:
+            assert_saved_ruleset_loads(host.name)
+        for disturb in journey.crash, journey.bounce_the_uplink, journey.boot_before_the_routes_and_crash:
+            disturb()
+            journey.assert_all_works()
+        journey.leave()
+        journey.speak()
+        journey.assert_logins_answer()
+
+
+def test_the_fast_seeds_give_the_worker_every_part():
+    situations = [generate(seed) for seed in FAST_SEEDS]
+    drawn = {part for situation in situations for part in (situation.link, *vars(situation.worker).values())}
+    assert {part for kind in Part.__subclasses__() for part in kind} - drawn == set()
