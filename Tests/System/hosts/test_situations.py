@@ -91,7 +91,8 @@ def test_a_worker_with_one_family_does_not_dial_the_other_through_the_tunnel(wor
 def test_other_programs_see_no_mark_on_a_link(world):
     """A firewall for several providers, such as mwan3, classifies only the packets that have none."""
     site = Site(world, Situation(PLAIN, PLAIN))
-    site.w1.nft("table inet providers { chain out { type route hook output priority -150; meta mark != 0 counter drop; }; }")
+    site.w1.nft("""table inet providers { chain out { type route hook output priority -150
+        meta l4proto tcp meta mark != 0 counter drop; }; }""")
     site.set_up()
     restart(site, "w1")
     assert "fwmark:0x1002" in run("w1", "ss -Htne dport = 17000")
