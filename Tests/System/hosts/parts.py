@@ -1,7 +1,7 @@
 """What a seed makes of the parts that machines have. Pure."""
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 
@@ -111,11 +111,15 @@ def _draw_parts(rng, families, without):
         return rng.choice([part for part in kind if part not in without])
 
     overlap = draw(Overlap)
-    return Parts(
+    parts = Parts(
         families=families, line=draw(Line), default_route=draw(DefaultRoute), second_uplink=draw(SecondUplink),
         rp_filter=rng.choice((0, 1, 2)), firewall=draw(Firewall), vpn=draw(VPN), overlap=overlap,
         cni=CNI.CALICO if overlap is Overlap.LAN_IS_UNUSED_POD_CIDR else draw(CNI),
         container_bridge=rng.choice(("docker0", "br-0a1b2c3d4e5f", "lxcbr0", "vmbr1", "tun-office")))
+    # With all three, the firewall drops the VPN's IPv6 replies, so the machine is offline before gotunnel comes.
+    if (parts.firewall, parts.vpn, parts.second_uplink) == (Firewall.IPV6_RPFILTER, VPN.WG_QUICK, SecondUplink.BY_SOURCE):
+        return replace(parts, second_uplink=SecondUplink.NONE)
+    return parts
 
 
 def generate(seed):
