@@ -250,6 +250,7 @@ let package = Package(
             "Recovery", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime",
+                "Daemon",
                 "Identity", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelServer", "TunnelTransport",
                 "TunnelWire", "NIOCore",
             ]),
@@ -333,8 +334,9 @@ let package = Package(
         tests(
             "RecoveryTests",
             [
-                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "Identity", "Provisioning", "Recovery",
-                "Support", "TunnelServer", "TunnelWire",
+                "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime", "Identity",
+                "Provisioning", "Recovery",
+                "Support", "TunnelServer", "TunnelTransport", "TunnelWire",
             ]),
         tests(
             "ScenariosTests",

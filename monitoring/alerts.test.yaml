@@ -36,6 +36,16 @@ tests:
             exp_annotations: {summary: "c1 and c2 have different policies in their own files"}
   - interval: 1m
     input_series:
+      - {series: 'gotunnel_cluster_split{job="a",instance="c1"}', values: _x5 1x5}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: GotunnelClusterSplit}
+      - eval_time: 6m
+        alertname: GotunnelClusterSplit
+        exp_alerts:
+          - exp_labels: {job: a, severity: critical}
+            exp_annotations: {summary: "A restore has split the cluster"}
+  - interval: 1m
+    input_series:
       - {series: 'gotunnel_cluster_members{job="a",instance="c1",state="dead"}', values: 0x9 1x20}
       - {series: 'gotunnel_cluster_members{job="a",instance="c1",state="alive"}', values: 3x9 2x20}
     alert_rule_test:

@@ -12,6 +12,11 @@ groups:
         expr: max by (job) (increase(gotunnel_leader_changes_total[10m])) > 5
         labels: {severity: warning}
         annotations: {summary: "The leader keeps changing"}
+      - alert: GotunnelClusterSplit
+        expr: max by (job) (gotunnel_cluster_split) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A restore has split the cluster"}
       - alert: GotunnelPolicyDiffers
         expr: gotunnel_peer_policy_differs == 1
         for: 10m

@@ -36,7 +36,7 @@ import Testing
 
     @Test mutating func oneTransactionGivesNoAddressTwice() throws {
         let range = try #require(CIDR("10.0.0.0/29"))
-        let requests: [AddressRequest] = (1...7).map { (.worker("w\($0)"), IPAddress("10.0.0.3")) }
+        let requests: [AddressRequest] = (1...7).map { AddressRequest(.worker("w\($0)"), earlier: IPAddress("10.0.0.3")) }
         let results = self.commit { $0.assignAddresses(requests, in: range) { _, _ in false } }
         let expected: [UInt8?] = [3, 1, 2, 4, 5, 6, nil]
         #expect(results.map { try? $0.get().bytes[3] } == expected)

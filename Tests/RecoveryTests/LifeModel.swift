@@ -35,6 +35,8 @@ struct LifeModel: Equatable {
     var released: [String: String] = [:]
     var invitations: [Int: Invitation] = [:]
     var voters: Set<String> = ["c1"]
+    var formerControllers: Set<String> = []
+    var removedWorkers: Set<String> = []
     var settings = ""
     var hasInitDefaults = false
 

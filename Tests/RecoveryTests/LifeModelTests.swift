@@ -1,6 +1,22 @@
+import Glibc
 import Testing
 
 @Suite struct LifeModelTests {
+    /// `MISTAKE_SEEDS` sets another number of seeds.
+    @Test func noMistakeCostsARevocationUnasked() {
+        var situations: Set<MistakeWorld.Situation> = []
+        for seed in 0..<(getenv("MISTAKE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 24) {
+            do {
+                var world = try MistakeWorld(seed: seed)
+                for _ in 0..<25 { try world.step() }
+                situations.formUnion(world.situations)
+            } catch {
+                Issue.record("seed \(seed): \(error)")
+            }
+        }
+        #expect(situations == Set(MistakeWorld.Situation.allCases))
+    }
+
     @Test(arguments: [0, 500, 1_000, 1_500] as [UInt64])
     func randomCommandsDoWhatTheModelSays(firstSeed: UInt64) throws {
         for seed in firstSeed..<firstSeed + 500 {

@@ -26,7 +26,9 @@ struct LifeWorld {
     private var model = LifeModel()
     private var targets = DialTargets()
     private var knownTargets: Set<DialTargets.Target> = []
-    private var backup: (bytes: [UInt8], model: LifeModel)?
+    private var backups: [(bytes: [UInt8], model: LifeModel)] = []
+    /// The voter ids of the controllers that run.
+    private var controllers = ["c1": WireID(high: 1, low: 1)]
     private var export: (file: EnrolmentBackup, model: LifeModel)?
     private var now: Int64 = 1_000_000
     /// Numbers the invitations and tokens.
@@ -36,7 +38,7 @@ struct LifeWorld {
     init(seed: UInt64) throws {
         self.rng = SeededGenerator(seed: seed)
         self.stored.state.cluster = .random(using: &self.rng)
-        self.setVoters()
+        self.stored.state.voters = VoterSet(epoch: 1, voters: self.controllers.map(Voter.init))
         self.model.hasInitDefaults = true
         for choice in InitDefault.allCases { try self.commit { $0.turnOn(byDefault: choice) } }
     }
@@ -51,7 +53,10 @@ struct LifeWorld {
         case 0..<24: try self.invite(self.pick([name, name, "*"]))
         case 24..<52: try self.join(name)
         case 52..<56: try self.completeReplacement(of: name)
-        case 56..<65: try self.connect(name)
+        case 56..<62: try self.connect(name)
+        case 62..<63: try self.connectDuringRevocation(name)
+        case 63..<64: try self.applyWrongPolicy()
+        case 64..<65: try self.remove(worker: name)
         case 65..<71: try self.readdress(name)
         case 71..<74: try self.revoke(self.pick([name, name, "*"]))
         case 74..<78: try self.leaveOrExpire(name)
@@ -99,8 +104,12 @@ struct LifeWorld {
         try self.expect("accepted", place != nil, isExpected)
         if let place { try self.expect("the answer's place", place, self.records.worker(name)?.place ?? WorkerPlace()) }
         guard asController, place != nil else { return }
+        self.controllers[name] = .random(using: &self.rng)
+        let outcome = self.administer(.addVoter(name))
+        try self.expect("its vote", outcome, .done)
         try self.commit { $0.completeJoin(ofController: name) }
-        self.setVoters()
+        try self.commit { $0.reinstate(controller: name, installation: WireID(high: 1, low: 1)) }
+        self.model.formerControllers.remove(name)
     }
 
     private mutating func completeReplacement(of name: String) throws {
@@ -167,12 +176,11 @@ struct LifeWorld {
         let name = self.pick(["c2", "c3"])
         switch self.pick(["add", "add", "remove", "rotate"]) {
         case "add":
+            // Without its old disk, the other one of two voters would have no majority to replace it.
+            guard self.model.voters != ["c1", name] else { return }
             try self.invite(self.pick([name, "*"]), forControllers: true)
             try self.join(name, asController: true)
-        case "remove":
-            self.log.append("remove \(name)")
-            self.model.voters.remove(name)
-            self.setVoters()
+        case "remove": try self.remove(controller: name)
         default:
             self.log.append("rotate the secret")
             try self.commit { $0.beginRotation(after: 0) }
@@ -183,16 +191,19 @@ struct LifeWorld {
     }
 
     private mutating func backUpOrRestore() throws {
-        guard let backup = self.backup, self.pick([true, false]) else {
+        guard let backup = self.backups.randomElement(using: &self.rng), self.pick([true, false]) else {
             self.log.append("back up")
             let file = ClusterBackup(of: "c1", state: self.stored, on: Machine(hostName: "c1", usesSystemd: false), at: self.time)
-            self.backup = (try file.bytes, self.model)
+            self.backups.append((try file.bytes, self.model))
             return
         }
         self.log.append("restore")
         let (term, state) = (self.stored.term, try ClusterBackup(parsing: backup.bytes, name: "backup").state)
-        self.stored = state.restored(as: Voter(name: "c1", id: .random(using: &self.rng)), now: self.time)
+        let voter = Voter(name: "c1", id: .random(using: &self.rng))
+        self.stored = state.restored(by: Restoration(voter: voter, time: self.time))
+        self.controllers = [voter.name: voter.id]
         self.model = backup.model
+        self.model.formerControllers.formUnion(self.model.voters.subtracting(["c1"]))
         self.model.voters = ["c1"]
         try self.expect("the cluster's id", self.stored.cluster, state.cluster)
         try self.expect("the term has grown", self.stored.term > term, true)
@@ -213,6 +224,67 @@ struct LifeWorld {
             queue = queue.dropFirst(try self.commit { [queue] in try $0.importWorkers(queue) }?.count ?? .max)
         }
         self.model.importWorkers(of: export.model)
+    }
+
+    // MARK: Mistakes and removals
+
+    /// Two servers decide on the same records. The one whose write comes second decides again if that conflicts.
+    private mutating func connectDuringRevocation(_ name: String) throws {
+        guard let worker = self.model.workers[name], worker.nodeIP == nil, let range = CIDR("198.19.0.0/28") else { return }
+        self.log.append("connect \(name) while it is revoked")
+        let request = AddressRequest(.worker(name), isEnrolled: true)
+        var operations: [(inout RecordTransaction) -> Void] = [
+            { _ = $0.assignAddresses([request], in: range) { _, _ in false } }, { _ = $0.revoke(name) },
+        ]
+        operations.shuffle(using: &self.rng)
+        var late = RecordTransaction(self.records, now: self.time)
+        operations[1](&late)
+        try self.commit(operations[0])
+        if let address = self.records.nodeAddress(of: .worker(name)) {
+            self.model.addresses[name] = "\(address)"
+            self.model.released[name] = nil
+        }
+        if self.administer(.write(late.writes)) == .conflict { try self.commit(operations[1]) }
+        self.model.invitations = self.model.invitations.filter { $0.value.names != name }
+        self.model.remove(name)
+    }
+
+    /// All workers run, and are kept out for an hour, by this server's policy or by another's. The model expects no change.
+    private mutating func applyWrongPolicy() throws {
+        let isOwnPolicy = self.pick([true, false])
+        self.log.append("a wrong policy")
+        var ephemeral = EphemeralWorkers()
+        ephemeral.apply(self.records.changes(since: [:]))
+        for second in stride(from: 0, to: 3_600, by: 15) {
+            let now = Instant(nanoseconds: 0) + .seconds(second)
+            if !isOwnPolicy { ephemeral.noteTurnedAway(Self.names, now: now) }
+            let verdict = ephemeral.observe(
+                isComplete: true, longestGap: .seconds(60), now: now, isForbidden: { _ in isOwnPolicy },
+                sighting: { _ in Sighting(presence: second == 0 ? .online : .disconnected) },
+                reachability: { Reachability([:], own: []) })
+            for (name, key) in verdict.expired { try self.commit { $0.leave(name, credential: key) } }
+        }
+    }
+
+    private mutating func remove(worker name: String) throws {
+        try self.commit { $0.noteRemoval(ofWorker: name) }
+        try self.revoke(name)
+        self.model.removedWorkers.insert(name)
+    }
+
+    /// One of three controllers may be down meanwhile. The removal must then not cost the majority.
+    private mutating func remove(controller name: String) throws {
+        guard let id = self.controllers[name] else { return }
+        let down = self.model.voters.count == 3 ? self.pick([nil, "c2", "c3"]) : nil
+        self.log.append("remove \(name) while \(down ?? "none") is down")
+        let outcome = self.administer(.removeVoter(name), without: down)
+        try self.expect("removed", outcome == .done, down == nil || down == name)
+        guard outcome == .done else { return }
+        try self.commit { $0.retire(controller: name, as: FormerController(.removed(voter: id), addresses: [])) }
+        self.controllers[name] = nil
+        self.model.voters.remove(name)
+        self.model.formerControllers.insert(name)
+        self.model.invitations = self.model.invitations.filter { $0.value.names != name }
     }
 
     // MARK: Comparing
@@ -249,6 +321,8 @@ struct LifeWorld {
             try self.expect(choice.key, records.isOn(byDefault: choice), self.model.hasInitDefaults)
         }
         try self.expect("voters", Set(self.stored.voters.voters.map(\.name)), self.model.voters)
+        try self.expect("former controllers", Set(records.formerControllers.keys), self.model.formerControllers)
+        try self.expect("removed workers", Set(records.names(of: .removed)), self.model.removedWorkers)
     }
 
     private func expect<Value: Equatable>(_ what: String, _ actual: Value, _ expected: Value) throws {
@@ -260,7 +334,12 @@ struct LifeWorld {
     @discardableResult
     private mutating func commit<Value>(_ operation: (inout RecordTransaction) throws -> Value) throws -> Value? {
         var transaction = RecordTransaction(self.records, voters: Set(self.stored.voters.voters.map(\.name)), now: self.time)
-        let result = try? operation(&transaction)
+        var result: Value?
+        do {
+            result = try operation(&transaction)
+        } catch let error as EnrolmentError where error.kind == .refused {
+            self.log.append("refused: \(error)")
+        }
         var (records, writes) = (self.records, transaction.writes)
         try self.expect("the transaction fits", writes.count <= RecordLimits.transaction, true)
         while let write = writes.popLast() { records[write.key] = write.value }
@@ -268,9 +347,9 @@ struct LifeWorld {
         return result
     }
 
-    private mutating func setVoters() {
-        let voters = self.model.voters.map { Voter(name: $0, id: WireID(high: 1, low: 1)) }
-        self.stored.state.voters = VoterSet(epoch: self.stored.voters.epoch + 1, voters: voters)
+    private mutating func administer(_ command: ClusterCommand, without down: String? = nil) -> RequestOutcome? {
+        let up = self.controllers.filter { $0.key != down }.map(Voter.init).sorted()
+        return self.stored.administer(command, leader: up[0], up: up)
     }
 
     private mutating func next(_ command: String) -> Int {

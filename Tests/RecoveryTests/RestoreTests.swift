@@ -64,8 +64,10 @@ import TunnelWire
         check("accepted") { _ in }
         check("the cluster is alive") { $0.local?.isLed = true }
         check("this machine belongs to another cluster") { $0.local?.stored?.state.state.cluster = self.own }
-        check("this machine belongs to another cluster") { ($0.local, $0.hasOtherSecret) = (nil, true) }
-        check("this machine is the controller c2") { $0.local = .init(name: "c2") }
+        check("/secret is another cluster's") {
+            $0 = RestoreDecision(backup: $0.backup, hasOtherSecret: true, secretPath: "/secret")
+        }
+        check("accepted") { $0.local = .init(name: "c2") }
         let alone = VoterSet(epoch: 1, voters: [Voter(name: "c1", id: self.own)])
         check("c1 is the only voter") { $0.local?.stored?.state.state.voters = alone }
     }
@@ -73,12 +75,27 @@ import TunnelWire
     @Test func onlyControllersWithoutALeaderLetItGoAhead() {
         func ask(_ name: String, _ leader: Survivor.Leader) -> String {
             let survivor = Survivor(name: name, address: "a:1", installation: self.own, leader: leader)
-            return self.refusal { try RestoreDecision(backup: self.backup).consequences(with: [survivor]) }
+            let decision = RestoreDecision(backup: self.backup)
+            return self.refusal {
+                try decision.checkCluster([survivor])
+                return try decision.consequences(as: "c1", with: [survivor])
+            }
         }
         #expect(ask("c2", .named("c3")).hasPrefix("the cluster is alive"))
         #expect(ask("c2", .unknown).hasPrefix("the cluster may still work"))
         #expect(ask("c1", .none).hasPrefix("c1 at a:1 still runs"))
         #expect(ask("c2", .none).contains("Still running, without a leader: c2"))
+    }
+
+    /// After the backup, a leader in etcd may have taken the time in milliseconds as its term.
+    @Test(arguments: [0, 1, 2, 3] as [UInt64])
+    func theTermIsAboveThatOfEitherEngine(era: UInt64) {
+        var state = self.backup.state
+        state.state.era = Era(era)
+        let restored = state.restored(
+            by: Restoration(voter: Voter(name: "c1", id: self.own), time: Timestamp(milliseconds: 1_800_000_000_000)))
+        #expect(restored.term >= 1_800_000_000_000)
+        #expect(restored.state.era.engine == state.state.era.engine)
     }
 
     @Test(arguments: [(UInt64(4), UInt64(5)), (6, 6)])

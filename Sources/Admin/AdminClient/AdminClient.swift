@@ -145,6 +145,10 @@ package struct AdminClient: Sendable {
         try await post("/v1/enrolment/revoke", RevokeRequest(name: name, dryRun: dryRun), timeout: timeout + Self.leaderTimeout)
     }
 
+    package func remove(_ request: RemovalRequest) async throws -> RemovalResult {
+        try await post("/v1/remove", request, timeout: .seconds(300))
+    }
+
     package func readdress(_ request: ReaddressRequest) async throws -> ActionResult {
         try await post("/v1/enrolment/readdress", request, timeout: timeout + Self.leaderTimeout)
     }

@@ -24,6 +24,9 @@ package enum StatusText {
             ["clients \(status.clients)   streams \(status.streams)   \(sessions(status.sessions))"] + process(status.process)
         lines += ["this server:"] + own.map { "  " + $0 }
         if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
+        if let split = status.split, !split.suspended {
+            lines.append("WARNING: " + PrintableText.clean("\(split.message); \(split.remedy)", limit: 1_000))
+        }
         if let warning = status.engineWarning { lines.append("WARNING: \(PrintableText.clean(warning))") }
         let warnings =
             (status.lostVotes ?? []).map { "\($0) has lost its vote; run gotunnelctl cluster add \($0)" }

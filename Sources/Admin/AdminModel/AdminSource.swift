@@ -40,6 +40,8 @@ package protocol AdminSource: Sendable {
     /// Replaces the cluster secret on all voters.
     /// - Parameter force: also if that locks out a server that is linked and was never a voter.
     func rotateSecret(force: Bool) async throws -> ActionResult
+    /// Retires a worker or another controller. Throws 404 for an unknown name.
+    func remove(_ request: RemovalRequest) async throws -> RemovalResult
     func enrolment() throws -> any AdminEnrolment
     func clusterSettings() throws -> any AdminClusterSettings
 }
@@ -98,6 +100,10 @@ extension AdminSource {
 
     package func rotateSecret(force: Bool) async throws -> ActionResult {
         throw AdminError.notSupported("this process belongs to no cluster")
+    }
+
+    package func remove(_ request: RemovalRequest) async throws -> RemovalResult {
+        throw AdminError.notSupported("run this on a controller; to retire this worker from here, run gotunnelctl leave")
     }
 
     package func clusterSettings() throws -> any AdminClusterSettings {

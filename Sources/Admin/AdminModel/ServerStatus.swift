@@ -66,6 +66,10 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var committed: [UInt64]?
     /// The elections that this process has seen in the last 30 minutes; absent if there were none.
     package var recentElections: Int?
+    /// Present while controllers of this cluster run apart from this one after a restore.
+    package var split: SplitStatus?
+    /// True if this server was removed from its cluster; absent otherwise.
+    package var removed: Bool?
     /// What is wrong on this machine and has no key of its own; absent if there is nothing.
     package var findings: [ReportedFinding]?
 
@@ -73,7 +77,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
         case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes, committed
-        case workerVersions, recentElections, findings
+        case workerVersions, recentElections, findings, split, removed
     }
 
     package init(

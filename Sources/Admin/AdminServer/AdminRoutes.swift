@@ -199,6 +199,11 @@ struct AdminRoutes {
             guard let body = try await body(RevokeRequest.self, of: request) else { throw missing }
             return try await source.enrolment().revoke(body.name, dryRun: body.dryRun ?? false)
         }
+        post("/v1/remove", router) { request, _ in
+            guard var body = try await body(RemovalRequest.self, of: request) else { throw missing }
+            body.name = try Self.name(body.name, of: "machine")
+            return try await source.remove(body)
+        }
         post("/v1/enrolment/readdress", router) { request, _ in
             guard var body = try await body(ReaddressRequest.self, of: request) else { throw missing }
             body.name = try Self.name(body.name, of: "worker")

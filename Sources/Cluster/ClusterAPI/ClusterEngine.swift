@@ -37,6 +37,8 @@ package enum ClusterInput: Sendable {
     case rules(PolicyDigest, hasSettings: Bool, dynamicPorts: [ClosedRange<UInt16>])
     /// The credentials in `PeerProof` have changed.
     case credentialsChanged
+    /// Nil lets the server take part in elections again.
+    case suspend(Suspension?)
 }
 
 /// What a cluster tells its server.
@@ -58,6 +60,12 @@ package enum ClusterUpdate: Sendable {
     case awaitsSettings(Bool)
     /// The server at this address has rejected the cluster secret. Its name is not authenticated.
     case secretRejected(by: ServerName, at: PeerAddress)
+    /// The server at this address says that it has another timeline.
+    case otherTimeline(at: PeerAddress)
+    /// The timeline in `PeerProof` has changed.
+    case timelineChanged
+    /// This server was removed, and has left the cluster. It gets no further changes.
+    case removed
     /// Stop listening on the port that was assigned under this fencing token, then post `unbound`.
     case unbind(UInt16, token: Ballot)
     case answered(id: UInt64, RequestOutcome)
@@ -71,6 +79,7 @@ package enum ClusterUpdate: Sendable {
 
 package enum ClusterError: Error, CustomStringConvertible {
     case stopped
+    case suspended(Suspension)
     /// - Parameter waiting: what waits and why, if this server knows.
     case noLeader(waiting: String?)
     /// Nothing can be committed, because a server cannot write its state.
@@ -79,6 +88,7 @@ package enum ClusterError: Error, CustomStringConvertible {
     package var description: String {
         switch self {
         case .stopped: "the server is stopping"
+        case .suspended(let suspension): suspension.description
         case .noLeader(let waiting): "no leader has answered within 15 s; \(waiting ?? "try again") (see gotunnelctl peers)"
         case .diskFailed(let name, let problem): "\(name) cannot store the change: \(problem)"
         }

@@ -10,6 +10,9 @@ package struct ClusterView: Sendable {
     package var unanswered: [(address: PeerAddress, problem: String)] = []
     /// What cannot be done at the moment, and why.
     package var waiting: String?
+    package var suspension: Suspension?
+    /// The replicated records at `committed`.
+    package var records = Records()
     /// The endpoint of etcd that is in use.
     package var etcdEndpoint: String?
     /// Of this server's copy of the state.

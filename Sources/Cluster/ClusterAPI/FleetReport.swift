@@ -80,6 +80,8 @@ package struct FleetReport: Equatable, Sendable {
     package var items: [Item] = []
     /// The sender's own. New in version 0.5.0.
     package var own = DaemonReport()
+    /// The ephemeral workers that the sender has turned away since its last report. New in version 0.6.0.
+    package var turnedAway: [String] = []
 
     package init(sequence: UInt64, wantsAll: Bool = false, items: [Item] = []) {
         (self.sequence, self.wantsAll, self.items) = (sequence, wantsAll, items)
@@ -98,13 +100,16 @@ package struct FleetReport: Equatable, Sendable {
         let details: [(Int, WorkerLink.Details)] = self.items.enumerated().compactMap { index, item in
             item.details.map { (index, $0) }
         }
-        guard !self.own.isEmpty || !details.isEmpty else { return buffer }
+        guard !self.own.isEmpty || !details.isEmpty || !self.turnedAway.isEmpty else { return buffer }
         self.own.write(into: &buffer)
         buffer.writeInteger(UInt32(details.count))
         for (index, entry) in details {
             buffer.writeInteger(UInt32(index))
             entry.write(into: &buffer)
         }
+        guard !self.turnedAway.isEmpty else { return buffer }
+        buffer.writeInteger(UInt32(self.turnedAway.count))
+        for name in self.turnedAway { buffer.writeWireName(name) }
         return buffer
     }
 }
@@ -135,6 +140,10 @@ extension FleetReport {
             guard index < self.items.count else { throw WireError(.malformed, "details of a worker that is not listed") }
             let details = try WorkerLink.Details(reading: &buffer)
             self.items[index].link?.details = details
+        }
+        guard buffer.readableBytes > 0 else { return }
+        for _ in 0..<(try buffer.readWire(UInt32.self, "count of refusals")) {
+            self.turnedAway.append(try buffer.readWireName("worker"))
         }
     }
 }

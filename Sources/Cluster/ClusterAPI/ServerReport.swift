@@ -11,6 +11,15 @@ package struct CommitIndex: Comparable, Sendable {
     /// Before the first write.
     package static let zero = CommitIndex(era: 0, ballot: .zero)
 
+    func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(self.era)
+        self.ballot.write(into: &buffer)
+    }
+
+    init(reading buffer: inout ByteBuffer) throws(WireError) {
+        self.init(era: try buffer.readWire(UInt64.self, "era"), ballot: try Ballot(reading: &buffer))
+    }
+
     package static func < (left: CommitIndex, right: CommitIndex) -> Bool { (left.era, left.ballot) < (right.era, right.ballot) }
 }
 
@@ -54,15 +63,14 @@ package struct ServerReport: Equatable, Sendable {
     package init() {}
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(self.enforced.era)
-        self.enforced.ballot.write(into: &buffer)
+        self.enforced.write(into: &buffer)
         self.policy.write(into: &buffer)
         buffer.writeInteger(UInt8(self.hasSettings ? 1 : 0))
         buffer.writeWireText(self.diskProblem ?? "")
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
-        self.enforced = CommitIndex(era: try buffer.readWire(UInt64.self, "era"), ballot: try Ballot(reading: &buffer))
+        self.enforced = try CommitIndex(reading: &buffer)
         self.policy = try PolicyDigest(reading: &buffer)
         self.hasSettings = try buffer.readWire(UInt8.self, "report flags") & 1 != 0
         let problem = try buffer.readWireText("disk problem")

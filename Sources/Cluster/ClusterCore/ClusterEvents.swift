@@ -65,6 +65,8 @@ package enum ClusterEvent: Sendable {
     case configuredPorts([ClosedRange<UInt16>])
     /// What this server sees in etcd has changed; nil if none is configured.
     case etcd(EtcdView?)
+    /// Nil lets this server take part in elections again.
+    case suspend(Suspension?)
     /// This server is shutting down.
     case leave
     /// A new process of this server takes over within this time.

@@ -43,6 +43,7 @@ extension ClusterNode {
 
     /// What cannot be done at the moment, and why; nil if nothing waits.
     package var waiting: String? {
+        if let suspension { return suspension.description }
         let problem = self.engine == .etcd ? self.etcdProblem : nil
         let changes = "new dynamic ports, invitations and revocations wait"
         guard let leader = self.leader else {
@@ -62,6 +63,6 @@ extension ClusterNode {
     /// Raft's messages count only between servers of the same cycle. A server that has missed a migration may have a higher
     /// ballot than the current one, with an older state.
     func sharesRaft(with name: ServerName) -> Bool {
-        self.runsRaft && self.etcd.reports.era(of: name).cycle == self.assignments.state.era.cycle
+        self.runsRaft && self.suspension == nil && self.etcd.reports.era(of: name).cycle == self.assignments.state.era.cycle
     }
 }

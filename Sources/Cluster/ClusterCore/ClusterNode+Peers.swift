@@ -72,6 +72,7 @@ extension ClusterNode {
     mutating func administer(
         _ id: UInt64, _ command: ClusterCommand, _ now: Instant, _ rng: inout some RandomNumberGenerator
     ) {
+        if case .split(let reason)? = self.suspension { return self.actions.append(.answered(id: id, .refused(reason))) }
         if case .write = command, let obstacle = self.obstacleToRecords(upgraded: self.upgraded.filter(self.isReachable)) {
             return self.actions.append(.answered(id: id, .refused(obstacle)))
         }

@@ -37,6 +37,7 @@ package struct ClusterNode: Sendable {
     /// A bootstrap that an operator has requested.
     var bootstrap: (bootstrapPeers: Electorate.BootstrapPeers, id: UInt64, until: Instant)?
     var hasLeft = false
+    package internal(set) var suspension: Suspension?
     private var announced: Leadership?
     private var announcedPorts: (position: StatePosition, isCurrent: Bool)?
     private var announcedRecords = Records()
@@ -71,6 +72,7 @@ package struct ClusterNode: Sendable {
                 ports: configuration.ports, retention: configuration.portRetention,
                 commitTimeout: configuration.electionTimeout * 2),
             state: stored.state, ballot: stored.ballot, settledBallot: stored.settled, mutation: configuration.mutation)
+        if self.isUntouchedRestore, !configuration.isAlone { self.suspension = .listening }
     }
 
     // MARK: Reading
@@ -89,7 +91,9 @@ package struct ClusterNode: Sendable {
         return Instant.earlier(deadline, self.requests.deadline)
     }
 
-    private var electionDeadline: Instant? { self.runsRaft && !self.hasLeft ? self.election.deadline : nil }
+    private var electionDeadline: Instant? {
+        self.runsRaft && !self.hasLeft && self.suspension == nil ? self.election.deadline : nil
+    }
 
     /// By name, this server included.
     package var members: [MemberView] { self.membership.members }
@@ -189,6 +193,7 @@ package struct ClusterNode: Sendable {
                 self.actions.append(.send(.duty(.challenge(client: client, instance: instance)), to: owner))
             }
         case .requestDrain(let id): self.request(id, .drain, now, &rng)
+        case .suspend(let suspension): self.suspend(suspension, now, &rng)
         case .leave: self.leave(now, &rng)
         case .restart(let span): self.restart(within: span, now, &rng)
         case .configured(let peers): self.configure(peers)

@@ -20,6 +20,8 @@ package enum RecordKind: String, CaseIterable, Sendable {
     case address
     /// A cluster secret that a rotation has replaced, named by its digest.
     case retired
+    /// When a worker was removed. Until the record is deleted, no server reports that worker as missing.
+    case removed
 
     package func key(_ name: String) -> String { "\(self.rawValue)/\(name)" }
 

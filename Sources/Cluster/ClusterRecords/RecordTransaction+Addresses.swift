@@ -2,7 +2,19 @@ import Addresses
 import ClusterAPI
 import Support
 
-package typealias AddressRequest = (holder: AddressHolder, earlier: IPAddress?)
+package struct AddressRequest: Sendable {
+    package var holder: AddressHolder
+    /// The address that a worker still has after the cluster has lost its records.
+    package var earlier: IPAddress?
+    /// Whether the session that asks has an enrolled token. The request then ends with the enrolment.
+    package var isEnrolled: Bool
+
+    package init(_ holder: AddressHolder, earlier: IPAddress? = nil, isEnrolled: Bool = false) {
+        self.holder = holder
+        self.earlier = earlier
+        self.isEnrolled = isEnrolled
+    }
+}
 
 /// Each assignment is two records, by holder and by address, so that two servers cannot give out either twice.
 extension RecordTransaction {
@@ -37,17 +49,22 @@ extension RecordTransaction {
         return address
     }
 
-    /// Each assignment touches up to four records.
-    package static let addressBatchLimit: Int = RecordLimits.transaction / 4
+    /// Each assignment touches up to five records.
+    package static let addressBatchLimit: Int = RecordLimits.transaction / 5
 
     /// `assignAddress` for several at once, so that a fleet does not wait for one commit after another.
     package mutating func assignAddresses(
         _ requests: [AddressRequest], in range: CIDR, avoiding isAvoided: (IPAddress, AddressHolder) -> Bool
     ) -> [Result<IPAddress, EnrolmentError>] {
         var assigned: Set<IPAddress> = []
-        return requests.map { holder, earlier in
+        return requests.map { request in
             Result { () throws(EnrolmentError) in
-                let address: IPAddress = try self.assignAddress(to: holder, in: range, preferring: earlier) {
+                let holder: AddressHolder = request.holder
+                // The read makes the assignment conflict with a revocation that this server has not seen yet.
+                if request.isEnrolled, self.read(RecordKind.worker.key("\(holder)")) == nil {
+                    throw EnrolmentError(.refused, "\(holder) was revoked")
+                }
+                let address: IPAddress = try self.assignAddress(to: holder, in: range, preferring: request.earlier) {
                     assigned.contains($0) || isAvoided($0, holder)
                 }
                 assigned.insert(address)
@@ -60,8 +77,8 @@ extension RecordTransaction {
     @discardableResult
     mutating func releaseAddress(ofWorker name: String) -> Bool {
         let key = AddressHolder.worker(name).key
-        // Not a condition of the transaction if there is none: clusters without the node network never have one.
-        guard let record = NodeAddressRecord(self.records[key]), record.released == nil else { return false }
+        // The read makes a revocation conflict with an assignment that this server has not seen yet.
+        guard let record = NodeAddressRecord(self.read(key)), record.released == nil else { return false }
         // With the quarantine, an autoscaler would use up the range.
         guard self.records.worker(name)?.ephemeralSeconds == nil else {
             self.write(key, nil)
@@ -70,6 +87,13 @@ extension RecordTransaction {
         }
         self.write(key, NodeAddressRecord(address: record.address, released: self.now).bytes)
         return true
+    }
+
+    /// Puts a former controller's address into quarantine.
+    mutating func releaseAddress(ofServer name: String) {
+        let key: String = AddressHolder.server(name).key
+        guard let record = NodeAddressRecord(self.read(key)), record.released == nil else { return }
+        self.write(key, NodeAddressRecord(address: record.address, released: self.now).bytes)
     }
 
     /// Deletes the records of the first of these released addresses, and returns how many it has dealt with.

@@ -10,7 +10,7 @@ import TunnelWire
 /// result, a refusal too, holds only once the cluster has accepted those writes.
 package struct RecordTransaction {
     let records: Records
-    private let voters: Set<ServerName>
+    let voters: Set<ServerName>
     let now: Timestamp
     private var touched: [String: RecordWrite] = [:]
 

@@ -80,6 +80,7 @@ final class ClusterRuntime {
     func start() {
         self.links.onEvent = { [weak self] in self?.handle($0) }
         self.links.onRejection = { [weak self] in self?.onUpdate(.secretRejected(by: $0, at: $1)) }
+        self.links.onOtherTimeline = { [weak self] in self?.onUpdate(.otherTimeline(at: $0)) }
         self.links.onFirstDials = { [weak self] in self?.exchangeReports() }
         self.handle(.timer)
         self.refreshView()
@@ -141,6 +142,7 @@ final class ClusterRuntime {
             (self.reports.own.policy, self.reports.own.hasSettings) = (policy, hasSettings)
             self.handle(.configuredPorts(ports))
         case .credentialsChanged: self.links.reviewCredentials()
+        case .suspend(let suspension): self.handle(ClusterEvent.suspend(suspension))
         }
     }
 
@@ -161,10 +163,31 @@ final class ClusterRuntime {
         }
         self.isHandling = false
         let committed: CommitIndex = self.node.committed
-        if exchange(&self.committed, with: committed) != committed { self.onUpdate(.committed(committed)) }
+        if self.committed != committed {
+            self.committed = committed
+            self.onUpdate(.committed(committed))
+            self.applyRemovals()
+        }
         self.exchangeReports()
         self.count()
         self.planTimer()
+    }
+
+    private func applyRemovals() {
+        for member in self.currentView.members where !self.node.isListed(member) { self.forget(member.name) }
+        guard self.node.isRemoved, self.node.suspension != .removed else { return }
+        self.logger.warning("this server was removed from its cluster", metadata: ["mend": "gotunnelctl leave"])
+        self.handle(ClusterEvent.suspend(.removed))
+        self.stop {}
+        self.currentView.members = []
+        self.currentView.leadership?.leader = nil
+        self.onUpdate(.removed)
+    }
+
+    private func forget(_ name: ServerName) {
+        self.currentView.members = self.node.listedMembers
+        self.links.forget(name)
+        self.onUpdate(.memberForgotten(name))
     }
 
     private func exchangeReports() {
@@ -180,6 +203,7 @@ final class ClusterRuntime {
         case .store(let state, let ticket):
             self.disk?.write(state, ticket: ticket)
             self.links.requiresRecords = state.state.records != nil
+            if self.links.follow(state.state) { self.onUpdate(.timelineChanged) }
         case .etcd(let goal):
             self.etcdGoal = goal
             self.etcd?.pursue(goal)
@@ -188,10 +212,8 @@ final class ClusterRuntime {
             self.note(member)
             if member.name != self.node.configuration.name { self.links.learn(member) }
             self.onUpdate(.memberChanged(member))
-        case .memberForgotten(let name):
-            self.currentView.members = self.node.members
-            self.links.forget(name)
-            self.onUpdate(.memberForgotten(name))
+            if !self.node.isListed(member) { self.forget(member.name) }
+        case .memberForgotten(let name): self.forget(name)
         case .leadershipChanged(let leadership):
             self.note(leadership)
             self.onUpdate(.leadershipChanged(leadership))
@@ -255,6 +277,8 @@ final class ClusterRuntime {
 
     var view: ClusterView {
         var view = self.currentView
+        view.suspension = self.node.suspension
+        view.records = self.node.records
         (view.waiting, view.etcdEndpoint) = (self.node.waiting, self.node.etcdEndpoint)
         (view.committed, view.retired) = (self.node.committed, self.node.retired)
         (view.reports, view.linked) = (self.reports.received, self.reports.linked)
@@ -271,7 +295,7 @@ final class ClusterRuntime {
     func ask(_ event: (_ id: UInt64) -> ClusterEvent) -> EventLoopFuture<RequestOutcome> {
         let promise = self.eventLoop.makePromise(of: RequestOutcome.self)
         guard !self.isStopped else {
-            promise.fail(ClusterError.stopped)
+            promise.fail(self.node.isRemoved ? ClusterError.suspended(.removed) : ClusterError.stopped)
             return promise.futureResult
         }
         self.lastID += 1
@@ -289,8 +313,8 @@ final class ClusterRuntime {
     // MARK: Logging and statistics
 
     private func note(_ member: MemberView) {
-        self.currentView.members = self.node.members
-        guard member.name != self.node.configuration.name else { return }
+        self.currentView.members = self.node.listedMembers
+        guard member.name != self.node.configuration.name, self.node.isListed(member) else { return }
         let metadata: Logger.Metadata = [
             "peer": "\(member.name)", "state": "\(member.state.rawValue)", "generation": "\(member.incarnation.generation)",
         ]

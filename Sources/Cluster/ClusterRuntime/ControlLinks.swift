@@ -26,6 +26,8 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
     var onEvent: ((ClusterEvent) -> Void)?
     /// The server at an address has rejected this server's credential.
     var onRejection: (ServerName, PeerAddress) -> Void = { _, _ in }
+    /// The server at an address says that it has another timeline.
+    var onOtherTimeline: (PeerAddress) -> Void = { _ in }
     /// `hasUndialledPeers` has become false.
     var onFirstDials: () -> Void = {}
     /// The state has records, so peers of version 0.1.0 are refused. One that is linked disconnects at the first record.
@@ -96,6 +98,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
             var answering: ServerName?
             dialer.control(host: address.host, port: Int(address.port)) { [weak self] hello in
                 answering = hello.name
+                self?.noteTimeline(of: hello, at: address)
                 return self?.rejection(to: hello)
             } completion: { [weak self] result in
                 guard let self else { return }
@@ -107,6 +110,11 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
             }
         }
         self.plan()
+    }
+
+    private func noteTimeline(of peer: Hello, at address: PeerAddress) {
+        let party: LocalParty = self.proof.party
+        if peer.cluster == party.cluster, party.timeline.separates(peer) { self.onOtherTimeline(address) }
     }
 
     /// One dialled link to each peer is enough.
@@ -202,6 +210,20 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
             }
         }
         self.plan()
+    }
+
+    /// Follows the timeline of the state. Returns whether the gate has changed.
+    func follow(_ state: AssignmentState) -> Bool {
+        let party: LocalParty = self.proof.party
+        let gate = TimelineGate(state)
+        self.proof.replace(timeline: gate)
+        // A server without a state links with both sides of a split, and must not stay a bridge between them.
+        if gate.id != party.timeline.id || party.cluster.isEmpty && state.cluster != nil {
+            for active in Array(self.active.values.joined()) where active.link.peer.timeline != gate.id {
+                self.drop(active, Close(.superseded, "this server's timeline has changed"))
+            }
+        }
+        return gate != party.timeline
     }
 
     private static let outdated = Close(.superseded, "the credential of this link is no longer accepted")

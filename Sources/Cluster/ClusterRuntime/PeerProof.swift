@@ -24,11 +24,21 @@ package final class PeerProof: Sendable {
 
     package func accepts(_ credential: PeerCredential) -> Bool { self.state.withLock { $0.credentials.contains(credential) } }
 
+    func replace(timeline: TimelineGate) { self.state.withLock { $0.party.timeline = timeline } }
+
     package func replace(cluster: String) { self.state.withLock { $0.party.cluster = cluster } }
 
     /// The caller must then have the existing links reviewed.
     package func replace(tls: TLSContext, credentials: [PeerCredential]) {
         self.state.withLock { ($0.tls, $0.credentials) = (tls, credentials) }
+    }
+
+    /// Makes a link for one request to a server of this cluster.
+    package func requestLink() -> RequestLink {
+        let state: State = self.state.withLock { $0 }
+        let credential: DialerCredential =
+            if case .secret(let key)? = state.credentials.first { .token(key) } else { .certificate }
+        return RequestLink(name: state.party.name, role: .server, credential: credential, tls: state.tls)
     }
 
     package func dialer(on eventLoop: any EventLoop) -> PeerDialer {

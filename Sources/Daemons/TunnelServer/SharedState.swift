@@ -31,6 +31,7 @@ final class SharedState: Sendable {
     let logger: Logger
     let refusals: RefusalLog
     let admission = Admission()
+    let split = Live(SplitVerdict())
     let enrolment: RecordStore
     let fleetInbox = FleetInbox()
     let relief = Mutex(MemoryRelief())
@@ -71,5 +72,7 @@ final class SharedState: Sendable {
 
     var name: ServerName { self.directory.name }
 
-    var access: AccessSource { AccessSource(rules: self.rules, enrolment: self.enrolment, routing: self.routing) }
+    var access: AccessSource {
+        AccessSource(rules: self.rules, enrolment: self.enrolment, routing: self.routing, split: self.split)
+    }
 }

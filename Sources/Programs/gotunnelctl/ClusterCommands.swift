@@ -53,7 +53,7 @@ struct ClusterCommands: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove a server from the voters.",
             discussion:
-                "It can keep serving clients, but no longer counts towards the majority. To lock it out, run gotunnelctl cluster rotate-secret next."
+                "It can keep serving clients, but no longer counts towards the majority. To retire the machine, use gotunnelctl remove."
         )
 
         @OptionGroup var connection: Connection

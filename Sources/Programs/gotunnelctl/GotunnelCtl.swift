@@ -21,7 +21,8 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(
                 name: "Setup",
                 subcommands: [
-                    Init.self, Invite.self, Join.self, Readdress.self, Revoke.self, Leave.self, KubernetesSync.self,
+                    Init.self, Invite.self, Join.self, Readdress.self, RemoveCommand.self, Revoke.self, Leave.self,
+                    KubernetesSync.self,
                     FirewallSync.self, BackupCommand.self, Restore.self, EnrolmentCommands.self,
                 ]),
             CommandGroup(

@@ -41,6 +41,13 @@ struct SecretFile: CustomStringConvertible {
             guard !Console.isTerminal else {
                 throw Failure("standard output is a terminal, and this holds secrets; redirect it, or name a file", exitCode: 64)
             }
+            // A shell creates the file of a redirection for all to read.
+            var output = stat()
+            if fstat(STDOUT_FILENO, &output) == 0, output.st_mode & S_IFMT == S_IFREG,
+                fchmod(STDOUT_FILENO, output.st_mode & 0o700) != 0
+            {
+                Console.warn("the file holds secrets, and its mode cannot be changed; make sure that nobody else can read it")
+            }
             Console.write(bytes)
             return Console.remark(summary("standard output"))
         }

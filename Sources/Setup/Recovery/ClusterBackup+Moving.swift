@@ -35,6 +35,11 @@ extension ClusterBackup {
             if known.contains(file.path) { file.path = machine.root + file.path.dropFirst(self.root.count) }
             return file
         }
+        moved.directories = self.directories?.filter { $0.path.hasPrefix(self.root + "/") }.map { directory in
+            var directory: File = directory
+            directory.path = machine.root + directory.path.dropFirst(self.root.count)
+            return directory
+        }
         return moved
     }
 

@@ -13,7 +13,7 @@ package struct ClusterBackup: Codable, Sendable {
     package struct File: Codable, Sendable, Equatable {
         package var path: String
         var mode: UInt32
-        /// By name, because the numbers differ between machines.
+        /// By name if it has one, because the numbers differ between machines.
         var owner: String?
         var group: String?
         package var contents: Data
@@ -35,6 +35,10 @@ package struct ClusterBackup: Codable, Sendable {
     var secret: String?
     var addresses: [String]
     package var files: [File]
+    /// The directories on the way to the files, without contents. Nil before version 0.6.0, as is `omissions`.
+    var directories: [File]?
+    /// What the controller had or used that is not among the files, each with the reason.
+    package var omissions: [String]?
     private var replicated: Replicated
 
     package var state: StoredState {
@@ -43,7 +47,7 @@ package struct ClusterBackup: Codable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case version, time, controller, root, secret, addresses, files, replicated
+        case version, time, controller, root, secret, addresses, files, directories, omissions, replicated
         case stateDirectory = "state_dir"
         case adminSocket = "admin_socket"
     }
@@ -55,6 +59,8 @@ package struct ClusterBackup: Codable, Sendable {
         )
         (self.addresses, self.files) = ([], [])
     }
+
+    package var omissionList: String { PrintableText.list(self.omissions ?? [], limit: 50) }
 
     // MARK: The file
 
@@ -112,7 +118,7 @@ package struct ClusterBackup: Codable, Sendable {
     }
 
     private var isValid: Bool {
-        let paths: [String] = self.files.map(\.path) + [self.stateDirectory, self.adminSocket]
+        let paths: [String] = (self.files + (self.directories ?? [])).map(\.path) + [self.stateDirectory, self.adminSocket]
         return self.state.cluster != nil && Names.processName(self.controller) == self.controller
             && paths.allSatisfy { $0.hasPrefix("/") && !$0.split(separator: "/").contains("..") }
     }

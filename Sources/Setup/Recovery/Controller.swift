@@ -39,22 +39,43 @@ package struct Controller: Sendable {
 
     /// Nil if it has none of a cluster.
     func stored() throws(IdentityProblem) -> (id: WireID, state: StoredState)? {
-        let directory: String = self.settings.stateDirectory
+        try Self.stored(of: self.settings.name, in: self.settings.stateDirectory, mayBeRenamed: self.settings.cluster == nil)
+    }
+
+    static func stored(
+        of name: ServerName, in directory: String, mayBeRenamed: Bool
+    ) throws(IdentityProblem) -> (id: WireID, state: StoredState)? {
         let installation: WireID? = ClusterFile.installation(in: directory).flatMap { WireID(bytes: $0) }
         let file = ClusterFile(
-            directory: directory, name: self.settings.name, installation: installation ?? WireID(high: 0, low: 0))
-        return try file.load(mayBeRenamed: self.settings.cluster == nil).flatMap { $0.state.cluster == nil ? nil : $0 }
+            directory: directory, name: name, installation: installation ?? WireID(high: 0, low: 0))
+        return try file.load(mayBeRenamed: mayBeRenamed).flatMap { $0.state.cluster == nil ? nil : $0 }
     }
 
     /// Works whether or not the server runs.
-    /// - Returns: with the reason why the backup may lack recent changes, if there is one.
-    package func backUp() async throws -> (backup: ClusterBackup, doubt: String?) {
+    /// - Returns: with the reasons why a restore may not give this cluster back as it is.
+    package func backUp() async throws -> (backup: ClusterBackup, doubts: [String]) {
         let status: ServerStatus? = await self.status
+        if status?.removed ?? false {
+            throw SetupError(.configuration, "\(self.settings.name) was removed from its cluster; back up another controller")
+        }
         // The state comes first: a secret that it lists as retired must not be the latest of the files.
         let backup: ClusterBackup = try self.backup(of: await self.state(reaching: status?.committed))
         let isCurrent: Bool = status?.leader != nil || backup.state.voters.voters.map(\.name) == [self.settings.name]
         let cause: String = status == nil ? "is not running" : "has no leader"
-        return (backup, isCurrent ? nil : "\(self.settings.name) \(cause), so another controller may have later changes")
+        var doubts: [String] = [status?.split?.message, self.flaw(of: backup)].compactMap(\.self)
+        if !isCurrent { doubts.append("\(self.settings.name) \(cause), so another controller may have later changes") }
+        return (backup, doubts)
+    }
+
+    /// Nil if the backup's files alone give the settings that this machine's give.
+    private func flaw(of backup: ClusterBackup) -> String? {
+        let remedy: String = "keep the files that it needs in \(self.existing.machine.configurationDirectory)"
+        do {
+            guard try backup.settings(on: self.existing.machine, in: self.environment) != self.settings else { return nil }
+            return "a restore would give another configuration; \(remedy)"
+        } catch {
+            return "a restore would give an invalid configuration (\(PrintableText.clean("\(error)", limit: 300))); \(remedy)"
+        }
     }
 
     /// A server applies a change before it has written it, if enough others have.
@@ -81,7 +102,11 @@ package struct Controller: Sendable {
         let directory: String = Self.absolute(self.settings.stateDirectory)
         var backup = ClusterBackup(of: self.settings.name, state: state, on: self.existing.machine, at: .now())
         (backup.stateDirectory, backup.adminSocket) = (directory, Self.absolute(self.settings.admin.socket))
-        backup.files = try ControllerFiles.collect(self.existing, stateDirectory: directory)
+        let hooks: [String] = self.settings.cluster.map { $0.onLeader + $0.onFollower } ?? []
+        let collector = try FileCollector(self.existing, stateDirectory: directory, hooks: hooks)
+        backup.files = collector.files.values.sorted { $0.path < $1.path }
+        backup.directories = collector.directories.values.sorted { $0.path < $1.path }
+        backup.omissions = collector.omissions.map { "\($0.key) (\($0.value))" }.sorted()
         let configured: [Token] = try (self.settings.cluster?.secrets ?? []).map {
             try Token($0.read(in: self.environment).reveal())
         }

@@ -4,99 +4,142 @@ import Identity
 import Provisioning
 import Settings
 
-/// Reads and writes a controller's files. A backup takes whole directories and lists only what to leave out, so a file that a
-/// later version adds is in it without a change here.
-enum ControllerFiles {
-    /// Against a loop of symbolic links.
-    private static let depthLimit: Int = 8
-    /// In bytes. Base64 makes the backup a third larger.
-    private static let sizeLimit: Int = ClusterBackup.sizeLimit / 2
+/// Plans the writing of a backup's files, other than those of the state directory. Planning only reads.
+struct ControllerFiles {
+    private(set) var steps: [Step] = []
+    /// Where the machine will differ from the controller that was backed up.
+    private(set) var warnings: [String] = []
+    /// What the operator has to agree to.
+    private(set) var consequences: [String] = []
+    /// The files that the steps add.
+    private(set) var created: [String] = []
+    /// The files that the steps move to `RestoreJournal.savedPath`.
+    private(set) var displaced: [String] = []
 
-    static func collect(_ existing: Installation, stateDirectory: String) throws -> [ClusterBackup.File] {
-        let machine: Machine = existing.machine
-        let units: String = machine.path("/etc/systemd/system/\(machine.unit(of: .server)).service.d")
-        let paths: [String] =
-            try Self.paths(in: machine.configurationDirectory, except: Self.isNotConfiguration) + Self.paths(in: units)
-            + existing.namedPaths + Self.paths(in: stateDirectory, except: Self.isNotState)
-        var (files, size): ([ClusterBackup.File], Int) = ([], 0)
-        for path in Set(paths).sorted() {
-            guard let file = try Self.read(path) else { continue }
-            files.append(file)
-            size += file.contents.count
-            guard size <= Self.sizeLimit else {
-                throw SetupError(
-                    .configuration, "with \(path), the controller's files exceed \(Self.sizeLimit >> 20) MiB; move it away")
-            }
+    init() {}
+
+    init(_ backup: ClusterBackup, over existing: Installation) throws {
+        let own: String = existing.machine.configurationDirectory
+        // A controller's own files are newer than the backup. On any other machine, they are left over from something else.
+        func mayReplace(_ path: String) -> Bool { existing.configuration == nil && (path + "/").hasPrefix(own + "/") }
+        func isState(_ path: String) -> Bool { (path + "/").hasPrefix(backup.stateDirectory + "/") }
+
+        if existing.configuration == nil, SystemFiles().exists("\(backup.stateDirectory)/cluster.state") {
+            try self.displaceState(in: backup.stateDirectory)
         }
-        return files
-    }
-
-    /// The files of this machine's clients, and of an unfinished join.
-    private static func isNotConfiguration(_ name: String) -> Bool {
-        name.wholeMatch(of: /client(-.+)?\.(yaml|setup|joining|d)(\.saved.*)?|kubelet\.setup|server\.joining/) != nil
-            || name.wholeMatch(of: /(worker-token|proxy-password|websocket-ca)(-.+)?/) != nil
-    }
-
-    /// What identifies this process, disk or vote, and what must happen only once. The replicated state is stored apart.
-    private static func isNotState(_ name: String) -> Bool {
-        [StateLock.fileName, InstallationID.fileName, BootstrapPermit.fileName, RestoreMarker.fileName].contains(name)
-            || name.hasPrefix("cluster.state")
-    }
-
-    private static func paths(
-        in directory: String, except isLeftOut: (String) -> Bool = { _ in false }, depth: Int = 0
-    ) throws -> [String] {
-        let names: [String]
-        do { names = try SystemFiles().names(in: directory) } catch {
-            throw SetupError(.unavailable, "cannot read \(directory): \(error)")
+        let directories: [ClusterBackup.File] = (backup.directories ?? []).filter { !isState($0.path) }
+        self.add(directories: directories.filter { mayReplace($0.path) || !SystemFiles().exists($0.path) })
+        self.steps.append(.directory(existing.machine.secretsDirectory, mode: 0o700))
+        for path in existing.dropIns.keys.sorted() where !backup.exists(path) {
+            self.warnings.append("\(path) is not from the backup, and applies too")
         }
-        // Nor the temporary files of atomic writes.
-        return try names.filter { ![".", "..", "lost+found"].contains($0) && !$0.contains(".new-") && !isLeftOut($0) }.flatMap {
-            name in
-            let path: String = "\(directory)/\(name)"
-            return [path] + (depth < Self.depthLimit ? try Self.paths(in: path, except: isLeftOut, depth: depth + 1) : [])
+        // The configuration comes last: with it, a repeated run expects the files that it names.
+        let files: [ClusterBackup.File] = backup.files.filter { !isState($0.path) }
+        for file in files.filter({ $0.path != existing.configurationPath })
+            + files.filter({ $0.path == existing.configurationPath })
+        {
+            try self.add(file, mayReplace: mayReplace(file.path))
         }
     }
 
-    /// Nil for anything but a regular file, and for an earlier backup.
-    private static func read(_ path: String) throws -> ClusterBackup.File? {
-        var status = stat()
-        guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-            let file = try StateFile.read(path, as: .open, maximumSize: ClusterBackup.sizeLimit),
-            !ClusterBackup.isBackup(file.bytes)
-        else { return nil }
-        return ClusterBackup.File(
-            path: path, mode: status.st_mode & 0o777, owner: getpwuid(status.st_uid).map { String(cString: $0.pointee.pw_name) },
-            group: getgrgid(status.st_gid).map { String(cString: $0.pointee.gr_name) }, contents: Data(file.bytes))
+    private mutating func add(directories: [ClusterBackup.File]) {
+        guard !directories.isEmpty else { return }
+        for directory in directories.sorted(by: { $0.path < $1.path }) {
+            self.steps.append(.directory(directory.path, mode: directory.mode & 0o777))
+            self.checkOwner(of: directory)
+        }
+        self.steps.append(
+            .task("set the directories' owners and modes") {
+                for directory in directories { try Self.setAttributes(of: directory) }
+                return .done
+            })
     }
 
-    /// A file that exists is newer than the backup, and stays.
-    static func steps(adding file: ClusterBackup.File) -> [Step] {
+    private mutating func add(_ file: ClusterBackup.File, mayReplace: Bool) throws {
         let summary: String = "write \(file.path)"
-        if let present = try? StateFile.read(file.path, as: .open, maximumSize: ClusterBackup.sizeLimit) {
-            let outcome: Outcome = Data(present.bytes) == file.contents ? .unchanged : .skipped("kept the existing file")
-            return [.task(summary) { outcome }]
+        let present: Data? = try StateFile.read(file.path, as: .open, maximumSize: ClusterBackup.sizeLimit).map { Data($0.bytes) }
+        let differs: Bool = present != nil && present != file.contents
+        guard present == nil || mayReplace else {
+            if differs { self.warnings.append("\(file.path) differs from the backup's, and was kept") }
+            self.steps.append(.task(summary) { differs ? .skipped("kept the existing file") : .unchanged })
+            return
         }
-        let write = Step.task(summary) {
-            try StateFile.write(Array(file.contents), to: file.path, mode: file.mode & 0o777)
-            // Only root can, and only if this machine has the user.
-            let (user, group) = (
-                file.owner.flatMap { getpwnam($0)?.pointee.pw_uid }, file.group.flatMap { getgrnam($0)?.pointee.gr_gid }
-            )
-            _ = chown(file.path, user ?? .max, group ?? .max)
-            return .done
+        if present == nil { self.created.append(file.path) }
+        if differs { self.displace(file.path) }
+        self.checkOwner(of: file)
+        self.steps.append(.directory(Self.parent(of: file.path), mode: 0o755))
+        self.steps.append(
+            .task(summary) {
+                try StateFile.write(Array(file.contents), to: file.path, mode: file.mode & 0o777)
+                try Self.setAttributes(of: file)
+                return .done
+            })
+    }
+
+    /// Sets the state of a controller aside that has lost its configuration.
+    private mutating func displaceState(in directory: String) throws {
+        guard try StateLock.acquire(directory: directory) != nil else {
+            throw SetupError(.temporary, "a server still uses \(directory); stop it, then repeat this command")
         }
-        return [.directory(Self.parent(of: file.path), mode: 0o755), write]
+        let names: [String] = try FileCollector.names(in: directory).filter {
+            ![StateLock.fileName, "lost+found"].contains($0) && !$0.hasSuffix(RestoreJournal.savedSuffix)
+        }
+        for name in names.sorted() { self.displace("\(directory)/\(name)") }
+        self.consequences.append(
+            "\(directory) holds a controller's state, which may have later changes and revocations. It is set aside.")
+    }
+
+    private mutating func displace(_ path: String) {
+        let saved: String = RestoreJournal.savedPath(of: path)
+        self.displaced.append(path)
+        self.steps.append(.task("save \(path) as \(saved)") { try Self.move(path, to: saved) })
+    }
+
+    private mutating func checkOwner(of file: ClusterBackup.File) {
+        guard geteuid() == 0, let owner = file.owner, let group = file.group, file.userID == nil || file.groupID == nil else {
+            return
+        }
+        let missing: String = file.userID == nil ? "user \(owner)" : "group \(group)"
+        self.warnings.append("this machine has no \(missing); create it, then run chown \(owner):\(group) \(file.path)")
+    }
+
+    private static func setAttributes(of file: ClusterBackup.File) throws(SetupError) {
+        // Only root can give a file away.
+        if geteuid() == 0, chown(file.path, file.userID ?? .max, file.groupID ?? .max) != 0 {
+            throw Self.failure("change the owner of", file.path)
+        }
+        guard chmod(file.path, file.mode & 0o3777) == 0 else { throw Self.failure("change the mode of", file.path) }
+    }
+
+    /// Nothing happens if there is no such file.
+    static func move(_ path: String, to destination: String) throws(SetupError) -> Outcome {
+        if rename(path, destination) == 0 { return .done }
+        guard errno == ENOENT else { throw Self.failure("rename", path) }
+        return .unchanged
     }
 
     /// systemd hands a state directory to the service's user only if the directory itself has another owner.
-    static func giveContents(toOwnerOf directory: String) throws {
-        var status = stat()
-        guard geteuid() == 0, stat(directory, &status) == 0 else { return }
-        for path in try Self.paths(in: directory) where lchown(path, status.st_uid, status.st_gid) != 0 && errno != ENOENT {
-            throw SetupError(.unavailable, "cannot change the owner of \(path): \(String(cString: strerror(errno)))")
+    static func giveContents(toOwnerOf directory: String) throws(SetupError) {
+        var owner = stat()
+        guard geteuid() == 0, stat(directory, &owner) == 0 else { return }
+        for name in try FileCollector.names(in: directory) {
+            let path: String = "\(directory)/\(name)"
+            guard lchown(path, owner.st_uid, owner.st_gid) == 0 || errno == ENOENT else {
+                throw Self.failure("change the owner of", path)
+            }
+            var status = stat()
+            if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR { try Self.giveContents(toOwnerOf: path) }
         }
     }
 
     static func parent(of path: String) -> String { String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)]) }
+
+    static func failure(_ action: String, _ path: String) -> SetupError {
+        SetupError(.unavailable, "cannot \(action) \(path): \(String(cString: strerror(errno)))")
+    }
+}
+
+extension ClusterBackup.File {
+    fileprivate var userID: uid_t? { self.owner.flatMap { getpwnam($0)?.pointee.pw_uid ?? uid_t($0) } }
+    fileprivate var groupID: gid_t? { self.group.flatMap { getgrnam($0)?.pointee.gr_gid ?? gid_t($0) } }
 }

@@ -1,9 +1,32 @@
 import AdminClient
 import AdminModel
 import ClusterAPI
+import ClusterCore
 import ClusterRecords
 import Provisioning
 import Support
+
+/// The restored server has met controllers that no probe had found.
+package struct RestoreConflict: Error {
+    package let split: SplitStatus
+
+    /// What to tell the operator once the restore is undone.
+    /// - Parameter wayBack: see `UndoPlan`.
+    package func refusal(wayBack: String?) -> SetupError {
+        let others: [SplitStatus.Controller] = self.split.others
+        let names: String = others.map(\.description).joined(separator: ", ")
+        let join: String = wayBack.map { "run \($0) there" } ?? "mend the network to it"
+        let finding: String
+        if others.contains(where: { $0.state == .led || $0.state == .restored }) {
+            finding = "the cluster is alive (\(names)), so the restore was undone; to add this controller, \(join)"
+        } else {
+            finding =
+                "the cluster still runs (\(names)) and may have later changes, so the restore was undone; if gotunnelctl leader "
+                + "there shows none, run gotunnelctl restore there; then \(join)"
+        }
+        return SetupError(.configuration, finding)
+    }
+}
 
 /// The second half of `gotunnelctl restore`, once the server runs.
 extension RestorePlan {
@@ -17,8 +40,12 @@ extension RestorePlan {
     package func finishingSteps(for controller: Controller, with extra: [Step]) -> [Step] {
         let admin = AdminClient(socket: controller.settings.admin.socket)
         return [
-            .wait("\(self.backup.controller) has a leader", timeout: Self.leaderTimeout) {
+            .wait("\(self.backup.controller) has a leader, or meets other controllers", timeout: Self.leaderTimeout) {
                 await Self.obstacle(controller, admin)
+            },
+            .task("check that no other part of the cluster runs") {
+                guard let split = await controller.status?.split, split.suspended else { return .verified }
+                throw RestoreConflict(split: split)
             },
             .task("update the list of controllers") { try await self.updateMembers(controller, admin) },
         ] + extra + [
@@ -37,6 +64,7 @@ extension RestorePlan {
     private static func obstacle(_ controller: Controller, _ admin: AdminClient) async -> String? {
         guard let status = await controller.status else { return "the server does not answer" }
         guard status.leader == nil, status.role != .single else { return nil }
+        if let split = status.split, split.suspended { return nil }
         // An empty prefix is filled only on request. The server refuses if etcd holds this or another cluster.
         if status.engine == EngineKind.etcd.rawValue { _ = try? await admin.administer(.bootstrap) }
         return PrintableText.clean(status.waiting ?? "there is no leader", limit: 1_000)
@@ -50,17 +78,24 @@ extension RestorePlan {
         let lost: [String] = status.members.filter { !running.contains($0) }
         // The second time declares it gone for good.
         for name in lost + lost { _ = try await admin.administer(.remove(voter: name)) }
-        let returning: [String] = self.backup.state.voters.voters.map(\.name).filter {
-            running.contains($0) && !status.members.contains($0)
-        }
+        let former: [String: FormerController] = try controller.stored()?.state.state.records?.formerControllers ?? [:]
+        let returning: [String] = former.filter { $0.value.survivor != nil && !status.members.contains($0.key) }.keys.sorted()
         let deadline: ContinuousClock.Instant = .now + Self.peerTimeout
+        var absent: [String] = []
         for name in returning {
             while (try? await admin.administer(.add(voter: name))) == nil {
                 guard .now < deadline else {
-                    return .skipped("\(name) has not linked; once it has, run gotunnelctl cluster add \(name)")
+                    // What the operator has agreed to tonight must not hold when it turns up with later changes.
+                    _ = try await admin.administer(.remove(voter: name))
+                    absent.append(name)
+                    break
                 }
                 try await Task.sleep(for: .milliseconds(500))
             }
+        }
+        guard absent.isEmpty else {
+            return .skipped(
+                "\(absent.joined(separator: ", ")) did not follow; run gotunnelctl leave --force there, and join again")
         }
         return lost.isEmpty && returning.isEmpty ? .unchanged : .done
     }
@@ -79,7 +114,8 @@ extension RestorePlan {
         let exception: String = self.backup.state.state.era.engine == .etcd ? ", unless etcd still had them" : ""
         return """
             The backup is from \(self.backup.time), \(age) ago. Later changes are lost\(exception):
-            - A worker that has joined or taken a new token since is refused. Run gotunnelctl invite NAME --replace, and join there.\
+            - A worker that has joined or taken a new token since is refused. Run gotunnelctl invite NAME --replace, and join there.
+              For one that has joined since, add the --dial, --node-ip or --ephemeral that it had.\
             \(note("Invited at the time", invited))
             - A worker or invitation that was revoked since is valid again. Revoke it again.\(note("Workers in the backup", workers))
             - Repeat any later readdress, change of the settings or cluster rotate-secret.\

@@ -1,4 +1,6 @@
 import Addresses
+import ClusterAPI
+import ClusterCore
 import Identity
 import NIOCore
 import Support
@@ -47,6 +49,11 @@ extension ClusterBackup {
                 group.addTask {
                     let (hello, leader) = await Self.ask(address, over: link)
                     guard let hello, hello.cluster == cluster else { return nil }
+                    if case .removed? = self.state.state.records?.formerController(hello.name)?.fate,
+                        leader == .none || leader == .unknown
+                    {
+                        return nil
+                    }
                     return Survivor(name: hello.name, address: "\(address)", installation: hello.installation, leader: leader)
                 }
             }

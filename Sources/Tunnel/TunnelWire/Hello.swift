@@ -110,6 +110,8 @@ package enum HelloCapability {
     package static let pairSignals: UInt64 = 16_384
     /// The sender understands USAGE and REPORT.
     package static let usage: UInt64 = 32_768
+    /// The sender names its timeline, if it has one, and answers ``LinkRequest/Kind/compareTimelines``.
+    package static let timelines: UInt64 = 65_536
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
@@ -136,6 +138,8 @@ package struct Hello: WirePayload, Equatable {
     /// The sender's program version, for display.
     package var software: String
     package var resume: ResumeRequest?
+    /// The restore that a server's state descends from; nil if there was none.
+    package var timeline: WireID?
 
     package init(
         role: WireRole, method: AuthenticationMethod, name: String, installation: WireID, instance: WireID, cluster: String,
@@ -172,6 +176,7 @@ package struct Hello: WirePayload, Equatable {
             resume.session.write(into: &buffer)
             buffer.writeInteger(resume.received)
         }
+        if self.supportsTimelines { self.timeline?.write(into: &buffer) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -200,6 +205,7 @@ package struct Hello: WirePayload, Equatable {
                 server: try WireID(reading: &buffer), session: try WireID(reading: &buffer),
                 received: try buffer.readWire(UInt64.self, "received count"))
         }
+        if self.supportsTimelines, buffer.readableBytes > 0 { self.timeline = try WireID(reading: &buffer) }
     }
 
     /// Whether the dialer is a server and wants a control link.
@@ -217,6 +223,8 @@ package struct Hello: WirePayload, Equatable {
     package var isForwarded: Bool { self.capabilities & HelloCapability.forwarded != 0 }
 
     package var supportsEnrolment: Bool { self.capabilities & HelloCapability.enrolment != 0 }
+
+    package var supportsTimelines: Bool { self.capabilities & HelloCapability.timelines != 0 }
 
     package var supportsRouting: Bool { self.capabilities & HelloCapability.routing != 0 }
 

@@ -19,6 +19,8 @@ package struct LinkRequest: WirePayload, Equatable {
         case listSessions = 6
         /// With a server's credential: asks for the name of the leader. The response is empty while there is none.
         case getLeader = 7
+        /// With a server's credential: the body and the response each say where a server's state comes from.
+        case compareTimelines = 8
     }
 
     /// Bytes of a body, in either direction.

@@ -11,9 +11,10 @@ NEEDS_MORE = {
     "gotunnel_watchdog_margin_ratio",
     "gotunnel_certificate_expiry_timestamp_seconds",
     "gotunnel_client_missing",
+    "gotunnel_cluster_split",
     "gotunnel_peer_policy_differs",
 }
-"""Metrics that exist only under systemd, with a CA, while a client is missing, or while policies differ."""
+"""Metrics that exist only under systemd, with a CA, while a client is missing, while the cluster is split, or while policies differ."""
 
 
 def dashboard_queries():

@@ -33,10 +33,10 @@ class Clinic(LoopbackCluster):
             wrong = [line for line in self.doctor(machine) if not any(re.search(pattern, line) for pattern in patterns)]
             assert wrong == [], f"doctor on {machine.name}"
 
-    def follow(self, machine, finding):
+    def follow(self, machine, finding, *options):
         """Runs the last gotunnelctl command in the finding."""
         command = re.findall(r"run gotunnelctl ([\w -]+?)(?: on a server)?(?:$|[;,])", finding)[-1]
-        self.run(machine, *command.split())
+        self.run(machine, *command.split(), *options)
 
     def start_as_told(self, machine):
         program, *options = re.search(r"run (gotunnel-\w+ --config \S+)$", self.finding(machine, "fault daemon"))[1].split()

@@ -50,7 +50,7 @@ def test_lost_disk(clinic, asked):
 def test_server_that_is_gone_for_good(clinic):
     """The first one, which the others' files list. Nobody asks for it afterwards, also after a restart."""
     clinic.children.kill("c1")
-    clinic.follow(clinic.c2, clinic.finding(clinic.c2, "warning quorum", "cluster remove c1"))
+    clinic.follow(clinic.c2, clinic.finding(clinic.c2, "warning quorum", "gotunnelctl remove c1"), "--yes")
     clinic.controllers.remove(clinic.c1)
     clinic.machines.remove(clinic.c1)
     clinic.finding(clinic.c2, "warning quorum", "add a third server")

@@ -65,9 +65,11 @@ extension Assignments {
 
     private func servers(_ context: AssignmentsContext) -> VoterSet {
         let known = self.state.voters
-        let present = context.servers.keys.filter { !self.state.retired.contains($0) }.compactMap { name in
+        let records: Records = self.state.records ?? [:]
+        let linked: [Voter] = context.servers.keys.filter { !self.state.retired.contains($0) }.compactMap { name in
             context.voter(at: name).map { Voter(name: name, id: $0) }
         }
+        let present: [Voter] = linked.filter { !records.hasRemoved($0) }
         guard !present.allSatisfy(known.contains) else { return known }
         let absent = known.voters.filter { voter in !present.contains { $0.name == voter.name } }
         return VoterSet(epoch: known.epoch + 1, voters: present + absent)

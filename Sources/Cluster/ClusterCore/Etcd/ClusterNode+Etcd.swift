@@ -5,9 +5,13 @@ import TunnelWire
 /// Leading and following with etcd.
 extension ClusterNode {
     var prefixState: PrefixState {
-        PrefixState(
+        let state = PrefixState(
             self.etcd.view, name: self.configuration.name, cluster: self.assignments.state.cluster,
             position: self.assignments.position)
+        guard state == .usable, let contents = self.etcd.view?.contents, let head = contents.head, head.isComplete,
+            head.position.supersedes(self.assignments.position)
+        else { return state }
+        return self.mayGiveWay(to: contents.state) ? .usable : .otherTimeline
     }
 
     /// Why this server cannot use etcd; nil if it can.
@@ -22,7 +26,7 @@ extension ClusterNode {
         self.assignments.state.voters.voters.map(\.name).filter { $0 != self.configuration.name }
     }
 
-    private var holdsLeaderKey: Bool { self.assignments.leading?.engine == .etcd }
+    var holdsLeaderKey: Bool { self.assignments.leading?.engine == .etcd }
 
     /// Brings this server's role and state in line with what it last saw in etcd. Runs before and after every event.
     mutating func followEtcd(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
@@ -41,6 +45,8 @@ extension ClusterNode {
     }
 
     private mutating func takeState(_ now: Instant, _ rng: inout some RandomNumberGenerator) {
+        // A restored server keeps its timeline while it listens, because that is what its copies know it by.
+        guard self.suspension == nil else { return }
         guard let contents = self.etcd.view?.contents, let head = contents.head, head.isComplete else { return }
         if let proposal = self.assignments.leading?.proposal, head.position == proposal.position {
             self.replaced(self.assignments.proposalCommitted(records: contents.state.records, self.context, now: now), now, &rng)
@@ -79,7 +85,7 @@ extension ClusterNode {
     }
 
     private func mayLead(_ now: Instant) -> Bool {
-        guard self.engine == .etcd, !self.hasLeft else { return false }
+        guard self.engine == .etcd, !self.hasLeft, self.suspension == nil else { return false }
         let state = self.prefixState
         let isRequested = self.bootstrap != nil && state.isReplaceable
         let isOwn = state == .usable && self.assignments.state.cluster != nil
@@ -121,7 +127,7 @@ extension ClusterNode {
         }
         if let problem = state.problem {
             let hint = "; check server.cluster.etcd, and if etcd has lost its data, run gotunnelctl cluster init on one server"
-            return problem + (state.isReplaceable ? hint : "")
+            return problem + (state.isReplaceable && state != .otherTimeline ? hint : "")
         }
         if self.holdsLeaderKey { return "this server is writing its copy of the state to etcd" }
         guard let holder = self.etcd.view?.contents?.leader, holder != self.configuration.name, !self.isReachable(holder) else {

@@ -51,11 +51,11 @@ extension ClusterNode {
         switch message {
         case .report(let report): self.etcd.reports.set(report, of: name, expires: now + self.etcd.timing.reportLifetime)
         case .fetch:
-            guard own.state.era > .first else { return }
+            guard own.state.era > .first, self.suspension == nil else { return }
             self.actions.append(.send(.engine(.copy(own.state, ballot: own.ballot, settled: own.settledBallot)), to: name))
         case .copy(let state, let ballot, let settled):
-            guard state.cluster != nil, own.state.cluster == nil || own.state.cluster == state.cluster,
-                StatePosition(of: state, ballot: ballot, settled: settled).supersedes(own.position)
+            guard self.suspension == nil, state.cluster != nil, own.state.cluster == nil || own.state.cluster == state.cluster,
+                StatePosition(of: state, ballot: ballot, settled: settled).supersedes(own.position), self.mayGiveWay(to: state)
             else { return }
             self.replaced(self.assignments.adopt(copy: state, ballot: ballot, settled: settled, now: now), now, &rng)
         }

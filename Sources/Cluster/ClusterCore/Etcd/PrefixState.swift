@@ -12,6 +12,8 @@ enum PrefixState: Equatable, Sendable {
     case abandoned
     /// A write of several transactions was interrupted, and this server's copy is too old to repeat it.
     case incomplete
+    /// The prefix holds a state that a restore has set apart from this server's.
+    case otherTimeline
     case usable
 
     /// - Parameter cluster: nil on a new server, which recognizes its cluster by its own name among the servers.
@@ -31,7 +33,7 @@ enum PrefixState: Equatable, Sendable {
     }
 
     /// Whether a server may replace what the prefix holds with its own copy, if an operator asks for it.
-    var isReplaceable: Bool { self == .empty || self == .abandoned || self == .incomplete }
+    var isReplaceable: Bool { self == .empty || self == .abandoned || self == .incomplete || self == .otherTimeline }
 
     var problem: String? {
         switch self {
@@ -41,6 +43,7 @@ enum PrefixState: Equatable, Sendable {
         case .foreign(let cluster): "the prefix in etcd belongs to the cluster \(cluster)"
         case .abandoned: "the prefix in etcd holds only a state from before the last migration"
         case .incomplete: "the state in etcd is incomplete, and this server's copy is older"
+        case .otherTimeline: "a restore has set the state in etcd apart from this server's; see \"A split cluster\" in backup.md"
         case .usable: nil
         }
     }

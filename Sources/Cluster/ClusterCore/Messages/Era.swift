@@ -20,13 +20,16 @@ package struct Era: Comparable, Sendable {
 
     package init(_ number: UInt64) { self.number = number }
 
-    /// A cluster that has never used etcd.
+    /// The first era of a cycle.
+    init(cycle: UInt64) { self.number = cycle * 3 }
+
+    /// A cluster that has never used etcd, and was never restored.
     package static let first = Era(0)
 
     package var phase: Phase { [.embedded, .handover, .etcd][Int(self.number % 3)] }
     package var engine: EngineKind { self.phase == .embedded ? .embedded : .etcd }
 
-    /// How often the cluster has returned from etcd. Raft's ballots are comparable only within one cycle.
+    /// Grows when the cluster returns from etcd, or is restored. Raft's ballots are comparable only within one cycle.
     var cycle: UInt64 { self.number / 3 }
     var next: Era { Era(self.number + 1) }
     /// The eras of this cycle.

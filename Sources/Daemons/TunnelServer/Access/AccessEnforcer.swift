@@ -83,6 +83,9 @@ final class AccessEnforcer: Sendable {
                 self.cluster.post(.enforced(index))
             }
         case .awaitsSettings(let isWaiting): self.admission.setAwaitsSettings(isWaiting)
+        case .removed:
+            self.admission.setSuspension(.removed)
+            return [update]
         default: return [update]
         }
         return []
@@ -123,6 +126,8 @@ final class AccessEnforcer: Sendable {
     }
 
     // MARK: Reviews
+
+    func review(workers: [String]) { self.control.execute { self.review(workers) } }
 
     /// - Parameter clients: the names that a change concerns; nil for all.
     private func review(_ clients: [String]?) {

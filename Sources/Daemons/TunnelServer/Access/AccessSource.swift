@@ -5,8 +5,11 @@ struct AccessSource: Sendable {
     let rules: Live<ServerRules>
     let enrolment: RecordStore
     let routing: RoutingTable
+    let split: Live<SplitVerdict>
 
     var current: ClientAccess {
-        ClientAccess(rules: self.rules.current, records: self.enrolment.records, isTunnelled: self.routing.isTunnelled)
+        ClientAccess(
+            rules: self.rules.current, records: self.enrolment.records, revokedElsewhere: self.split.current.revokedElsewhere,
+            isTunnelled: self.routing.isTunnelled)
     }
 }

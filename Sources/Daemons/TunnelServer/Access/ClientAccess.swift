@@ -12,6 +12,8 @@ struct ClientAccess {
 
     let rules: ServerRules
     let records: Records
+    /// See `SplitVerdict.revokedElsewhere`.
+    var revokedElsewhere: Set<String> = []
     /// Whether a Kubernetes Node of this name is reached through its client.
     let isTunnelled: (String) -> Bool
 
@@ -45,6 +47,7 @@ struct ClientAccess {
     /// - Parameter credential: nil from a server of a version before 0.3.0, which has to be trusted.
     func denial(of name: String, with credential: ClientCredential?) -> Denial? {
         switch credential {
+        case .enrolled where self.revokedElsewhere.contains(name): Self.revoked(name)
         case .enrolled(let tokenID): self.records.worker(name)?.key(withID: tokenID) != nil ? nil : Self.revoked(name)
         case .shared where self.isTunnelled(name):
             Denial(reason: "\(name) is a Kubernetes node: use a certificate, or a token with clients: [\(name)]")

@@ -40,7 +40,7 @@ struct SettingsAdmin: AdminClusterSettings {
         return PolicyChange(old: self.rules.current, new: new).warnings(for: workers)
     }
 
-    private static func parse(_ document: SettingsDocument) throws -> SharedSettings {
+    static func parse(_ document: SettingsDocument) throws -> SharedSettings {
         do { return try SharedSettings(parsing: document.text, name: "settings") } catch { throw AdminError(422, "\(error)") }
     }
 

@@ -57,6 +57,8 @@ struct ServerAdmin: AdminSource {
         let elections: Int = self.shared.directory.recentElections
         status.recentElections = elections == 0 ? nil : elections
         status.findings = DaemonReport(findings: self.server.fleet.reporter.machineFindings).findings.rows
+        status.split = self.shared.split.current.status
+        status.removed = view.suspension == .removed ? true : nil
         return .server(status)
     }
 
@@ -162,21 +164,18 @@ struct ServerAdmin: AdminSource {
         guard !self.isSingle else {
             throw AdminError.notSupported("this is a single server: configure server.cluster first")
         }
-        // Otherwise a controller whose join is unfinished would make itself a voter again.
-        if case .remove(let name) = change, self.shared.enrolment.contains(RecordKind.controller.key(name)) {
-            try await self.server.enrolment.writer.administer { $0.completeJoin(ofController: name) }
+        if case .remove(let name) = change {
+            try await self.removalAdmin.removeVoter(name)
+        } else {
+            try await self.shared.cluster.perform(change.command)
         }
-        let outcome: RequestOutcome
-        do {
-            outcome = try await self.shared.cluster.administer(change.command)
-        } catch {
-            throw AdminError(504, "\(error)")
-        }
-        switch outcome {
-        case .done, .assigned: return ActionResult(change.success)
-        case .refused(let reason): throw AdminError(409, reason)
-        case .conflict: throw AdminError(409, "the cluster changed meanwhile: try again")
-        }
+        return ActionResult(change.success)
+    }
+
+    func remove(_ request: RemovalRequest) async throws -> RemovalResult { try await self.removalAdmin.remove(request) }
+
+    private var removalAdmin: RemovalAdmin {
+        RemovalAdmin(shared: self.shared, writer: self.server.enrolment.writer, missing: self.server.fleet.missing.current)
     }
 
     func rotateSecret(force: Bool) async throws -> ActionResult {

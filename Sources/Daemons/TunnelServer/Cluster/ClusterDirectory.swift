@@ -198,6 +198,13 @@ final class ClusterDirectory: Sendable {
         self.changePorts { $0.release(number: port, time: WallClock.milliseconds) }
     }
 
+    /// Frees a port if it is reserved for this client, and not in use.
+    func release(_ port: ListenPort, of client: String) {
+        self.changePorts { table in
+            if table.reservations.holder(of: port)?.client == client { _ = table.release(port, time: WallClock.milliseconds) }
+        }
+    }
+
     func sweepReservations() { self.changePorts { $0.sweepReservations(time: WallClock.milliseconds) } }
 
     /// Asks the leader for a port. `completion` is called on any thread, unless the request is withdrawn.
@@ -304,7 +311,9 @@ final class ClusterDirectory: Sendable {
             }
             self.state.withLock { $0.listeners.servers }()
         case .answered(let id, let outcome): self.state.withLock { $0.requests.removeValue(forKey: id) }?(outcome)
-        case .send, .challenge, .spread, .recordsChanged, .committed, .awaitsSettings, .secretRejected: break
+        case .send, .challenge, .spread, .recordsChanged, .committed, .awaitsSettings, .secretRejected, .otherTimeline,
+            .timelineChanged, .removed:
+            break
         }
     }
 

@@ -50,7 +50,10 @@ final class ClusterEffects: Sendable {
         case .secretRejected(let server, let address): self.rotation.fetch(from: server, at: address)
         case .spread(let count, let server): self.spread(count, to: server)
         case .send(let message, let server): self.loops.all[0].post { $0.relay.send(message, to: server) }
-        case .memberForgotten, .entryChanged, .portsChanged, .answered, .recordsChanged, .committed, .awaitsSettings: break
+        case .removed: self.loops.post { $0.stop() }
+        case .memberForgotten, .entryChanged, .otherTimeline, .timelineChanged, .portsChanged, .answered, .recordsChanged,
+            .committed, .awaitsSettings:
+            break
         }
     }
 

@@ -1,19 +1,20 @@
 import Addresses
 import ClusterAPI
+import FoundationEssentials
 import Identity
 import Settings
 import TunnelWire
 
 /// The last known addresses of the other servers. Gossip forgets a server that has stopped, and begins empty after a restart;
 /// this keeps a voter until it is removed from the cluster. Stored as `peers.json` in the state directory.
-struct KnownPeers: Equatable, Sendable {
-    struct Addresses: Equatable, Sendable {
+package struct KnownPeers: Equatable, Sendable {
+    package struct Addresses: Equatable, Sendable {
         /// Where servers dial it.
-        var peer: [PeerAddress]
+        package var peer: [PeerAddress]
         /// Where clients dial it; empty if that is the same.
-        var client: [PeerAddress]
+        package var client: [PeerAddress]
         /// Where servers dialled it before it moved, the latest last. `cluster.peers` may still list these.
-        var former: [PeerAddress] = []
+        package var former: [PeerAddress] = []
     }
 
     private struct Document: VersionedDocument {
@@ -27,7 +28,7 @@ struct KnownPeers: Equatable, Sendable {
         var servers: [String: Server]
     }
 
-    private(set) var servers: [ServerName: Addresses] = [:]
+    package private(set) var servers: [ServerName: Addresses] = [:]
 
     /// - Parameters:
     ///   - members: the other servers that gossip knows and that have not left.
@@ -46,23 +47,33 @@ struct KnownPeers: Equatable, Sendable {
 
     var peerAddresses: [PeerAddress] { self.servers.sorted { $0.key < $1.key }.flatMap(\.value.peer) }
 
-    /// The addresses to dial: the known ones, and the configured ones that no server has moved away from.
-    func dialled(configured: [PeerAddress]) -> [PeerAddress] {
-        let former = Set(self.servers.values.flatMap(\.former))
-        return configured.filter { !former.contains($0) } + self.peerAddresses
+    /// The addresses to dial: the known ones, those of a restore's survivors, and the configured ones that no server has left.
+    func dialled(configured: [PeerAddress], without former: [FormerController] = []) -> [PeerAddress] {
+        let left: Set<PeerAddress> = Set(self.servers.values.flatMap(\.former) + former.flatMap(\.addresses))
+        let survivors: [PeerAddress] = former.filter { $0.survivor != nil }.flatMap(\.addresses)
+        return configured.filter { !left.contains($0) } + self.peerAddresses + survivors
     }
 
     func clientAddresses(of name: ServerName) -> [PeerAddress] {
         self.servers[name].map { $0.client.isEmpty ? $0.peer : $0.client } ?? []
     }
 
-    static func path(in directory: String) -> String { Self.file(in: directory).path }
+    package static func path(in directory: String) -> String { Self.file(in: directory).path }
 
     private static func file(in directory: String) -> VersionedFile<Document> { .init("peers.json", in: directory) }
 
     /// Empty if the file is missing or unusable: it is rebuilt as the servers link.
     static func load(directory: String) -> KnownPeers {
         guard let document = try? Self.file(in: directory).load() else { return KnownPeers() }
+        return Self.peers(in: document)
+    }
+
+    /// Like `load`, for the file's copy in a backup.
+    package static func decode(_ contents: Data) -> KnownPeers {
+        (try? JSONDecoder().decode(Document.self, from: contents)).map(Self.peers) ?? KnownPeers()
+    }
+
+    private static func peers(in document: Document) -> KnownPeers {
         let parse = { (texts: [String]) in texts.prefix(Limits.peerAddresses).compactMap { HostPort.server($0)?.peerAddress } }
         let servers = document.servers.filter { WireName.isValid($0.key) }
         return KnownPeers(

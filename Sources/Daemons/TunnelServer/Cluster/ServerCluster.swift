@@ -24,11 +24,11 @@ final class ServerCluster: Sendable {
     private let logger: Logger
     private let etcd: Mutex<EtcdAccess?>
     private let file: ClusterFile
-    private let voterID: WireID
+    let voter: Voter
 
     init(
         _ engine: ClusterService, plan: ClusterPlan, shared: SharedState, loops: PerLoop<ServerLoop>, links: LinkServer,
-        announcer: Announcer, access: AccessEnforcer, rotation: SecretRotation
+        announcer: Announcer, access: AccessEnforcer, rotation: SecretRotation, splitWatch: SplitWatch
     ) {
         let (settings, directory, logger) = (shared.settings.current, shared.directory, shared.logger)
         let hooks = LeaderHooks(
@@ -49,11 +49,18 @@ final class ServerCluster: Sendable {
             try ReservationFile(directory: settings.stateDirectory).save(directory.reservations)
         }
         let peers = PeerMemory(
-            engine: engine, directory: shared.directory, settings: shared.settings, stored: plan.knownPeers, logger: shared.logger
+            engine: engine, directory: shared.directory, settings: shared.settings, store: shared.enrolment,
+            stored: plan.knownPeers, logger: shared.logger
         )
-        engine.onUpdate { [permit = plan.permit] update in
+        engine.onUpdate { [permit = plan.permit, proof = shared.proof] update in
             for update in access.apply(update) { effects.apply(update) }
-            if case .committed(let index) = update, index != .zero { permit?.useUp() }
+            switch update {
+            case .committed(let index) where index != .zero: permit?.useUp()
+            case .recordsChanged(let changes): peers.recordsChanged(changes)
+            case .otherTimeline(let address): splitWatch.noteOtherTimeline(at: address)
+            case .timelineChanged: links.replace(proof.party)
+            default: break
+            }
         }
         directory.setListeners(
             ClusterDirectory.Listeners(
@@ -71,7 +78,7 @@ final class ServerCluster: Sendable {
         self.etcd = Mutex(plan.etcd)
         self.peers = peers
         self.file = plan.file
-        self.voterID = plan.configuration.id
+        self.voter = plan.configuration.voter
         (self.engine, self.hooks, self.effects, self.reservations) = (engine, hooks, effects, writer)
         (self.rules, self.directory, self.logger) = (shared.rules, directory, logger)
     }
@@ -126,7 +133,8 @@ final class ServerCluster: Sendable {
 
     private func warnIfOnlyVoter(_ settings: ServerSettings) {
         guard let leadership = self.directory.leadership, leadership.engine == .embedded,
-            leadership.voters.voters.map(\.name) == [settings.name], !settings.otherPeers.isEmpty
+            leadership.voters.voters.map(\.name) == [settings.name], !self.peers.addresses(settings).isEmpty,
+            !settings.otherPeers.isEmpty
         else { return }
         self.logger.warning(
             "this server is the only voter of its cluster: configuring peers does not make them voters",
@@ -142,7 +150,7 @@ final class ServerCluster: Sendable {
     func pause(within span: Duration) async -> [UInt8] {
         let state: StoredState = await self.engine.pause(within: span)
         await self.finish()
-        return self.file.snapshot(of: state, id: self.voterID)
+        return self.file.snapshot(of: state, id: self.voter.id)
     }
 
     func stop() async {

@@ -1,6 +1,7 @@
 import AdminModel
 import ClusterRecords
 import Identity
+import Settings
 import Support
 
 /// `enrolment export` and `enrolment import`.
@@ -14,13 +15,12 @@ extension EnrolmentAdmin {
     func restore(_ backup: EnrolmentBackup) async throws -> ActionResult {
         let all: [ImportedWorker] = try backup.importedWorkers()
         let contested: [String] = all.filter { $0.record != nil && self.isUsedWithSharedToken($0.name) }.map(\.name)
+        let exported: Set<String> = Set(all.map(\.name)).subtracting(contested)
+        let hasWorkers: Bool =
+            !self.shared.enrolment.records.names(of: .worker).isEmpty || !self.shared.directory.clientNames.isSubset(of: exported)
         // First, so that no worker is admitted without its policy.
-        var messages: [String] = try await self.restore(
-            settings: backup.settings, of: Set(all.map(\.name)).subtracting(contested))
-        messages += try await self.restoreDirectLinks(backup)
-        if backup.podPortsByDefault == true, !self.shared.enrolment.records.isOn(byDefault: .podPorts) {
-            try await self.service.writer.administer { $0.turnOn(byDefault: .podPorts) }
-        }
+        var messages: [String] = try await self.restore(settings: backup.settings, of: exported, besideWorkers: hasWorkers)
+        messages += try await self.restoreDefaults(backup, besideWorkers: hasWorkers)
         var results: [ImportedWorker.Result] = contested.map {
             ($0, .skipped("a client with a shared token has the name"), false)
         }
@@ -64,7 +64,7 @@ extension EnrolmentAdmin {
     }
 
     /// - Parameter exported: the workers that had these settings.
-    private func restore(settings text: String?, of exported: Set<String>) async throws -> [String] {
+    private func restore(settings text: String?, of exported: Set<String>, besideWorkers: Bool) async throws -> [String] {
         let current: SettingsDocument = self.settings.show()
         guard let text, text != current.text else { return [] }
         guard current.text.isEmpty else { return ["the cluster has other settings than the backup, and keeps them"] }
@@ -73,18 +73,60 @@ extension EnrolmentAdmin {
         guard losses.isEmpty else {
             return ["the settings were not imported, because \(losses.joined(separator: "; ")); see gotunnelctl settings edit"]
         }
+        let imported: SharedSettings = try SettingsAdmin.parse(document)
+        let opening: [String] = imported.openingKeys
+        guard !besideWorkers || opening.isEmpty else {
+            let keys: String = opening.joined(separator: ", ")
+            guard imported.clients == nil else {
+                throw AdminError(
+                    409,
+                    "nothing was imported: the export's settings limit its workers, but \(keys) would apply to the present ones too; "
+                        + "write settings for both with gotunnelctl settings edit, then repeat this command")
+            }
+            return [
+                "the settings were not imported, because \(keys) would apply to the present workers too; see gotunnelctl settings edit"
+            ]
+        }
         return try await self.settings.apply(document).messages
     }
 
-    private func restoreDirectLinks(_ backup: EnrolmentBackup) async throws -> [String] {
-        guard !self.shared.enrolment.records.isOn(byDefault: .directLinks) else { return [] }
-        if backup.directLinksByDefault == true { try await self.service.writer.administer { $0.turnOn(byDefault: .directLinks) } }
-        guard backup.directLinksByDefault == nil, backup.addresses != nil, self.shared.rules.current.directLinks == nil else {
-            return []
+    /// What `init` has turned on in the exported cluster opens ports on every worker, so only an empty cluster takes it over.
+    private func restoreDefaults(_ backup: EnrolmentBackup, besideWorkers: Bool) async throws -> [String] {
+        let settings: SharedSettings = self.shared.clusterSettings.current.settings
+        var messages: [String] = []
+        for choice in InitDefault.allCases where !self.shared.enrolment.records.isOn(byDefault: choice) {
+            let wasOn: Bool? = choice == .directLinks ? backup.directLinksByDefault : backup.podPortsByDefault
+            let isStated: Bool = (choice == .directLinks ? settings.directLinks : settings.podPorts) != nil
+            let remedy: String = "add kubernetes: {\(choice.key): true} with gotunnelctl settings edit"
+            switch wasOn {
+            case true? where !besideWorkers:
+                try await self.service.writer.administer { $0.turnOn(byDefault: choice) }
+                if !isStated { messages.append("\(choice.key) is on, as in the exported cluster") }
+            case true? where !isStated:
+                messages.append(
+                    "\(choice.key) was on in the exported cluster, and stays off here: to turn it on for all, \(remedy)")
+            case nil where choice == .directLinks && backup.addresses != nil && !isStated:
+                messages.append(
+                    "direct links are off, because this export does not say whether they were on: to turn them on, \(remedy)")
+            default: break
+            }
         }
-        return [
-            "direct links are off, because this export does not say whether they were on: to turn them on, add "
-                + "kubernetes: {direct_links: true} with gotunnelctl settings edit"
-        ]
+        return messages
+    }
+}
+
+extension SharedSettings {
+    /// The keys that can allow what a cluster without settings forbids.
+    fileprivate var openingKeys: [String] {
+        var keys: [String] = []
+        if !self.services.isEmpty { keys.append("services") }
+        if (self.clients ?? []).contains(where: { $0.ports != nil || !$0.routes.isEmpty || !$0.addresses.isEmpty }) {
+            keys.append("clients")
+        }
+        if self.ports != nil || self.allowBind != nil { keys.append("exposures") }
+        if !(self.nodePorts ?? []).isEmpty { keys.append("allow_ports") }
+        if self.directLinks ?? false { keys.append("direct_links") }
+        if self.podPorts ?? false { keys.append("pod_ports") }
+        return keys
     }
 }

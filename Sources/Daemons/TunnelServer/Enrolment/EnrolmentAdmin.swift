@@ -154,16 +154,20 @@ struct EnrolmentAdmin: AdminEnrolment {
         let cancelled =
             invitations == 1 ? "1 open invitation \(one) cancelled" : "\(invitations) open invitations \(several) cancelled"
         let confirmation = dryRun ? nil : await Confirmation.collect(from: self.shared.cluster)
-        return ActionResult(
-            messages: worker + (invitations > 0 ? [cancelled] : [])
-                + (confirmation?.messages(consequence: "may still accept \(name)") ?? [])
-                + (isWorker ? self.waysBack(for: name) : []))
+        var messages: [String] = worker + (invitations > 0 ? [cancelled] : [])
+        messages += confirmation?.messages(consequence: "may still accept \(name)") ?? []
+        if let split = self.shared.split.current.status { messages.append("\(split.message); see gotunnelctl doctor") }
+        if isWorker { messages += self.shared.enrolment.records.waysBack(for: name, as: .worker, at: .now()) }
+        return ActionResult(messages: messages)
     }
 
-    /// The open invitations with which a revoked worker could join again.
-    private func waysBack(for name: String) -> [String] {
-        let open = self.shared.enrolment.records.invitations.filter {
-            $0.terms.role == .worker && $0.isOpen(at: .now()) && !$0.terms.names.isExact && $0.terms.names.matches(name)
+}
+
+extension Records {
+    /// Describes the open invitations with which a machine could join again.
+    func waysBack(for name: String, as role: MachineRole, at now: Timestamp) -> [String] {
+        let open: [InvitationRecord] = self.invitations.filter {
+            $0.terms.role == role && $0.isOpen(at: now) && !$0.terms.names.isExact && $0.terms.names.matches(name)
         }
         return Set(open.map(\.terms.names.description)).sorted().prefix(10).map {
             "an open invitation for \($0) also admits \(name): to cancel it, run gotunnelctl revoke '\($0)'"

@@ -16,9 +16,11 @@ import TunnelWire
 final class EnrolmentService: DialerKeys, EnrolmentHost {
     let writer: RecordWriter
     let rotation: SecretRotation
+    let splitWatch: SplitWatch
     /// The tokens of the ephemeral workers that have been offline for their whole duration, by name.
     let overdue = Live<[String: AuthenticationKey]>([:])
     private let shared: SharedState
+    private let voter: Voter
     private let credentials: Live<ServerCredentials>
     /// The cluster secret that was configured at the start.
     private let originalSecret: Token?
@@ -36,6 +38,8 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
         self.rotation = SecretRotation(
             settings: shared.settings, cluster: shared.cluster, directory: shared.directory, logger: shared.logger,
             store: shared.enrolment, access: access, writer: self.writer, turns: turns, key: key, voter: voter)
+        self.splitWatch = SplitWatch(shared, access: access, voter: voter)
+        self.voter = voter
         self.credentials = access.credentials
         self.originalSecret = access.credentials.current.configuredSecrets.first
         self.shared = shared
@@ -44,6 +48,7 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
 
     func key(for dialer: Hello) -> AuthenticationKey? {
         guard dialer.role == .server else { return self.shared.enrolment.key(for: dialer) }
+        self.splitWatch.note(dialer)
         return dialer.isRequestLink && dialer.tokenID == PeerKey.tokenID ? self.rotation.key(sharedWith: dialer.name) : nil
     }
 
@@ -51,9 +56,12 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
         if request.kind == .getSecrets || request.kind == .putSecrets {
             do { return try await self.rotation.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
         }
+        if request.kind == .compareTimelines {
+            do { return try await self.splitWatch.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
+        }
         if request.kind == .getLeader {
             guard peer.hello.role == .server else { throw RequestRefusal("only a server may ask this") }
-            return LinkResponse(body: ByteBuffer(string: self.shared.directory.leadership?.leader ?? ""))
+            return LinkResponse(body: ByteBuffer(string: await self.shared.cluster.view().leadership?.leader ?? ""))
         }
         let metadata: Logger.Metadata = ["client": "\(peer.hello.name)", "address": "\(peer.address)"]
         do {
@@ -216,10 +224,11 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
         }
     }
 
-    /// On the leader, deletes the records of the addresses that have left their quarantine.
+    /// On the leader, deletes the records of the addresses that have left their quarantine, and of old removals.
     private func forgetOldAddresses() async {
         while (try? await Task.sleep(for: Self.sweepInterval)) != nil {
             guard self.shared.directory.leadership?.role == .leader else { continue }
+            await self.forgetRemovals()
             var queue = self.shared.enrolment.records.addressesOutOfQuarantine(at: .now())[...]
             while !queue.isEmpty, !Task.isCancelled,
                 let count = try? await self.writer.commit({ [queue] in $0.forgetAddresses(queue) })
@@ -227,6 +236,13 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
                 queue = queue.dropFirst(count)
             }
         }
+    }
+
+    private func forgetRemovals() async {
+        let online: Set<String> = self.shared.directory.clientNames
+        let names: [String] = self.shared.enrolment.records.obsoleteRemovals(at: .now(), isOnline: online.contains)
+        // If this fails, the next sweep finds them again.
+        if !names.isEmpty { try? await self.writer.commit { $0.forgetRemovals(of: names) } }
     }
 
     /// Makes this server a voter if it has joined by invitation, once, and publishes its key and its retired secrets.
@@ -237,8 +253,9 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
                 await self.rotation.abandonSecret(ifRetiredIn: store.records)
                 let retired: [String] = self.rotation.unpublishedRetirements
                 let (isJoining, key) = (store.contains(RecordKind.controller.key(name)), self.rotation.unpublishedKey)
-                guard isJoining || key != nil || !retired.isEmpty else { break }
-                let leadership = self.shared.directory.leadership
+                let leadership: Leadership? = self.shared.directory.leadership
+                let isBack: Bool = store.contains(FormerController.key(name)) && leadership?.voters.contains(self.voter) ?? false
+                guard isJoining || isBack || key != nil || !retired.isEmpty else { break }
                 if leadership?.role == .learner {
                     if isJoining, (try? await self.shared.cluster.administer(.addVoter(name))) == .done {
                         self.shared.logger.notice("this server has become a voter")
@@ -246,6 +263,7 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
                 } else if leadership?.leader != nil {
                     try? await self.writer.commit { transaction in
                         if isJoining { transaction.completeJoin(ofController: name) }
+                        if isBack { transaction.reinstate(controller: name, installation: self.shared.proof.party.installation) }
                         if let key { transaction.publish(key, of: name) }
                         transaction.retire(secrets: retired)
                     }

@@ -27,6 +27,8 @@ struct EphemeralWorkers {
         var offlineSince: Instant?
         var missedSince: Instant?
         var goneSince: Instant?
+        /// When a server last refused it, or ended its session.
+        var turnedAwayAt: Instant?
 
         var duration: Duration { .seconds(self.record.ephemeralSeconds ?? .max) }
     }
@@ -35,6 +37,9 @@ struct EphemeralWorkers {
     static let gracePeriod: Duration = .seconds(60)
     /// How long a worker is kept that may be cut off, while others are not. A pool that was powered off looks the same.
     static let longestOutage: Duration = .seconds(7 * 86_400)
+
+    /// Twice the longest time that a refused worker waits before it dials again.
+    static let redialTime: Duration = .seconds(30)
 
     private var entries: [String: Entry] = [:]
     private var observedAt: Instant?
@@ -46,12 +51,19 @@ struct EphemeralWorkers {
         }
     }
 
+    /// A worker that a server turns away is running, and offline through no fault of its own.
+    mutating func noteTurnedAway(_ names: some Sequence<String>, now: Instant) {
+        for name in names { self.entries[name]?.turnedAwayAt = now }
+    }
+
     /// - Parameters:
     ///   - isComplete: this server admits clients, and knows the sessions of all others.
     ///   - longestGap: between two calls. After a longer one, this process was paused.
+    ///   - isForbidden: whether the policy keeps a worker out, which may then have stopped dialling.
     ///   - reachability: asked at most once, and only if an ephemeral worker is offline.
     mutating func observe(
-        isComplete: Bool, longestGap: Duration, now: Instant, sighting: (String) -> Sighting, reachability: () -> Reachability
+        isComplete: Bool, longestGap: Duration, now: Instant, isForbidden: (String) -> Bool = { _ in false },
+        sighting: (String) -> Sighting, reachability: () -> Reachability
     ) -> Verdict {
         let isContinuous: Bool = exchange(&self.observedAt, with: now).map { now - $0 <= longestGap } ?? true
         var verdict = Verdict()
@@ -60,6 +72,9 @@ struct EphemeralWorkers {
             let sighting: Sighting = sighting(name)
             if sighting.presence == .online {
                 entry = Entry(record: entry.record, wasSeen: isComplete && isContinuous)
+            } else if isForbidden(name) || entry.turnedAwayAt.map({ now - $0 < Self.redialTime }) ?? false {
+                entry = Entry(record: entry.record, turnedAwayAt: entry.turnedAwayAt)
+                verdict.kept.append(name)
             } else if isComplete, isContinuous {
                 let reachability: Reachability = known ?? reachability()
                 known = reachability

@@ -17,6 +17,7 @@ import TunnelWire
 /// on disk, and revokes the workers that have expired.
 actor FleetMonitor {
     private let settings: Live<ServerSettings>
+    private let rules: Live<ServerRules>
     private let directory: ClusterDirectory
     private let routing: RoutingTable
     private let logger: Logger
@@ -29,11 +30,13 @@ actor FleetMonitor {
     private let enrolment: EnrolmentService
     nonisolated let reporter: ServerReporter
     /// A scrape cannot wait for this actor.
-    private let missing = Live<Set<String>>([])
+    nonisolated let missing = Live<Set<String>>([])
     private let busiestPaths = Live<[PathRow]>([])
     /// Of this server, and of the peers that answer.
     private var reports: [ServerName: DaemonReport] = [:]
     private var ephemeral = EphemeralWorkers()
+    /// The ephemeral workers that this server has turned away since its last report.
+    private var turnedAway: Set<String> = []
     private var verdict = EphemeralWorkers.Verdict()
     private var ledger: FleetLedger
     private var exchange = FleetExchange()
@@ -49,11 +52,13 @@ actor FleetMonitor {
     private static let sweepInterval: Duration = .seconds(60)
 
     init(
-        settings: Live<ServerSettings>, directory: ClusterDirectory, routing: RoutingTable, logger: Logger, admission: Admission,
+        settings: Live<ServerSettings>, rules: Live<ServerRules>, directory: ClusterDirectory, routing: RoutingTable,
+        logger: Logger, admission: Admission,
         store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService, reporter: ServerReporter
     ) {
         self.reporter = reporter
         self.settings = settings
+        self.rules = rules
         self.enrolment = enrolment
         let file = FleetFile(directory: settings.current.stateDirectory)
         var stored: [String: WorkerHistory] = [:]
@@ -91,9 +96,10 @@ actor FleetMonitor {
         let series = GaugeFamily("gotunnel_client_missing", help: "1 for a worker that is offline.", in: registry)
         let total = registry.gauge("gotunnel_clients_missing", help: "Workers that are offline.")
         let paths = PathGauges(in: registry)
-        registry.onScrape { [missing, busiestPaths, routing = self.routing] in
+        registry.onScrape { [missing, busiestPaths, store, routing = self.routing] in
             paths.set(busiestPaths.current)
-            let names: [String] = missing.current.union(routing.offlineNodes).sorted()
+            let records: Records = store.records
+            let names: [String] = missing.current.union(routing.offlineNodes).filter { !records.hasRemoved(worker: $0) }.sorted()
             series.set(names.map { ([("client", $0)], 1) })
             total.set(names.count)
         }
@@ -154,7 +160,11 @@ actor FleetMonitor {
         let number: Int = self.updatesBegun
         var names: Set<String> = self.merge(self.inbox.takeReports()).union(self.noteEnrolments())
         let readings: [SessionReading] = await self.loops.map { [names] in $0.sessions.read(isSweep ? nil : names) }
-        for reading in readings { names.formUnion(reading.names) }
+        for reading in readings {
+            names.formUnion(reading.names)
+            self.turnedAway.formUnion(reading.turnedAway)
+            self.ephemeral.noteTurnedAway(reading.turnedAway, now: .now)
+        }
         let registrations: [String: [ServerName: ClientRecord]] = self.directory.registrations
         let elsewhere: [String: [ServerName]] =
             isSweep
@@ -169,9 +179,11 @@ actor FleetMonitor {
         if number != self.updatesBegun { self.sweptAt = nil }
         if isSweep || self.ledger.revision != revision { self.missing.replace(with: self.ledger.missing) }
         let (ledger, settings) = (self.ledger, self.settings.current)
+        let policy: AccessPolicy = self.rules.current.policy
         self.verdict = self.ephemeral.observe(
-            isComplete: self.knowsAllSessions, longestGap: self.interval * 3, now: .now, sighting: ledger.sighting
-        ) { Reachability(ledger.sightings, own: Self.ownNetworks(settings)) }
+            isComplete: self.knowsAllSessions, longestGap: self.interval * 3, now: .now,
+            isForbidden: { !policy.mayConnect(client: $0).isAllowed }, sighting: ledger.sighting,
+            reachability: { Reachability(ledger.sightings, own: Self.ownNetworks(settings)) })
         self.enrolment.overdue.replace(with: self.verdict.overdue)
     }
 
@@ -183,6 +195,7 @@ actor FleetMonitor {
                 let report = try FleetReport(message: message)
                 self.exchange.received(report, from: peer)
                 self.reports[peer] = report.own
+                self.ephemeral.noteTurnedAway(report.turnedAway, now: .now)
                 self.ledger.merge(report.items, from: peer, now: WallClock.milliseconds)
                 names.formUnion(report.items.map(\.name))
             } catch {
@@ -243,8 +256,10 @@ actor FleetMonitor {
         let messages: [ServerName: ByteBuffer] = self.exchange.reports(to: peers, from: self.ledger).mapValues { workers in
             var report: FleetReport = workers
             report.own = own
+            report.turnedAway = Array(self.turnedAway)
             return report.message
         }
+        self.turnedAway = []
         first.post { loop in for (peer, message) in messages { loop.relay.send(message, to: peer) } }
     }
 

@@ -14,6 +14,7 @@ struct ServerReporter: Sendable {
     let nodeDevice: NodeDevice?
     let budget: MemoryBudget
     let certificates: CertificateWatch
+    let split: Live<SplitVerdict>
     let loops: PerLoop<ServerLoop>
 
     /// Those for which the status has no key of its own.
@@ -27,6 +28,7 @@ struct ServerReporter: Sendable {
         var findings: [DaemonReport.Finding] = []
         if let obstacle = self.admission.obstacle { findings.append(.init("", "accepts no clients: \(obstacle)")) }
         if let problem = self.clusterSettings.current.problem { findings.append(.init("cluster settings", problem)) }
+        if let split = self.split.current.status { findings.append(.init("", split.message)) }
         for service in self.services.snapshot {
             for target in service.targets where target.hasFailed {
                 findings.append(

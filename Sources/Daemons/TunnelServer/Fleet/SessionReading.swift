@@ -6,6 +6,8 @@ struct SessionReading: Sendable {
     private(set) var names: Set<String> = []
     /// Those of the sessions that have ended come first.
     var samples: [SessionSample] = []
+    /// The ephemeral workers whose link this server has refused, or whose session it has ended.
+    var turnedAway: Set<String> = []
 
     mutating func note(_ name: String) { if self.names.count < Self.limit { self.names.insert(name) } }
 

@@ -65,6 +65,9 @@ extension GotunnelServer: DaemonService {
         let differences = GaugeFamily(
             "gotunnel_peer_policy_differs", help: "1 for a linked peer whose own file has another policy than this server's.",
             in: metrics.registry)
+        let split = GaugeFamily(
+            "gotunnel_cluster_split", help: "1 while a restore keeps running controllers of this cluster apart.",
+            in: metrics.registry)
         let counted = Mutex(0)
         metrics.registry.onScrape {
             counted.withLock { counted in
@@ -74,6 +77,7 @@ extension GotunnelServer: DaemonService {
                 counted = statistics.leaderChanges
                 differences.set(statistics.policyDifferences.map { ([("peer", $0)], 1) })
             }
+            split.set(shared.split.current.status == nil ? [] : [([], 1)])
             metrics.clients.set(shared.admission.clients)
             metrics.memory.set(shared.budget.held)
             metrics.memoryBudget.set(shared.budget.limit)

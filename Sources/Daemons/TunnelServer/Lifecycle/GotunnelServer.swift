@@ -1,3 +1,4 @@
+import ClusterAPI
 import ClusterEtcd
 import ClusterRuntime
 import Daemon
@@ -64,6 +65,7 @@ package final class GotunnelServer: Service {
             installation: party.installation, instance: instance, software: party.software,
             etcd: etcd, handedOver: try inheritedState?.handoff?.clusterState(), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
+        if let state = plan.stored?.state { party.timeline = TimelineGate(state) }
         let proof = PeerProof(party: party, tls: credentials.peerTLS, credentials: credentials.peer)
         let engine = try await ClusterService(
             plan.configuration, stored: plan.stored, file: plan.file, proof: proof, logger: logger)
@@ -116,7 +118,7 @@ package final class GotunnelServer: Service {
             directory: shared.directory, loops: loops)
         self.cluster = ServerCluster(
             engine, plan: plan, shared: shared, loops: loops, links: links, announcer: self.announcer, access: self.access,
-            rotation: self.enrolment.rotation)
+            rotation: self.enrolment.rotation, splitWatch: self.enrolment.splitWatch)
         self.drainController = DrainController(
             settings: shared.settings, admission: shared.admission, cluster: engine, directory: shared.directory,
             announcer: self.announcer, loops: loops, logger: shared.logger)
@@ -125,13 +127,14 @@ package final class GotunnelServer: Service {
             access: self.access, turns: turns, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer,
             logger: shared.logger)
         self.fleet = FleetMonitor(
-            settings: shared.settings, directory: shared.directory, routing: shared.routing, logger: shared.logger,
+            settings: shared.settings, rules: shared.rules, directory: shared.directory, routing: shared.routing,
+            logger: shared.logger,
             admission: shared.admission, store: shared.enrolment, inbox: shared.fleetInbox, loops: loops,
             enrolment: self.enrolment,
             reporter: ServerReporter(
                 directory: shared.directory, admission: shared.admission, services: shared.services,
                 clusterSettings: shared.clusterSettings, nodeDevice: shared.nodeDevice, budget: shared.budget,
-                certificates: self.reloader.certificates, loops: loops))
+                certificates: self.reloader.certificates, split: shared.split, loops: loops))
         self.pinger = pinger
         self.kubernetes = KubernetesSync(
             table: shared.routing, metrics: shared.egressMetrics, stateDirectory: settings.stateDirectory, logger: shared.logger)
@@ -162,6 +165,7 @@ package final class GotunnelServer: Service {
         let kubernetes = Task { await self.watchKubernetes() }
         let ownJoin = Task { await self.enrolment.maintainRecords() }
         let fleet = Task { await self.fleet.run() }
+        let splitWatch = Task { try await self.enrolment.splitWatch.run() }
         self.shared.services.onChange { [weak announcer] in announcer?.publishServices() }
         self.announcer.publishServices()
         // Last, because it may wait for the peers.
@@ -169,6 +173,7 @@ package final class GotunnelServer: Service {
         defer { nodeNetwork?.cancel() }
         try? await gracefulShutdown()
         ownJoin.cancel()
+        splitWatch.cancel()
         await self.drainController.drain(before: .shutdown)
         checks.cancel()
         kubernetes.cancel()
@@ -179,6 +184,7 @@ package final class GotunnelServer: Service {
         await self.shared.nodeDevice?.release()
         await self.fleet.close()
         await self.stop()
+        _ = await splitWatch.result
         await checks.value
         await kubernetes.value
     }
@@ -188,6 +194,7 @@ package final class GotunnelServer: Service {
         try await self.interception.start()
         self.loops.post { $0.startTimers() }
         try await self.cluster.start(settings)
+        await self.enrolment.splitWatch.judge()
         self.announcer.publishServer()
         // The configuration may forbid what the previous process allowed.
         await self.access.use(settings, self.access.credentials.current)
@@ -200,7 +207,9 @@ package final class GotunnelServer: Service {
             logger.error("egress is not listening; fix the cause and restart the server", metadata: ["reason": "\(error)"])
         }
         try await self.listener.start(at: settings.address, inherited: inherited?.sockets, group: self.group)
-        self.shared.enrolment.observe { [dialer] records in dialer.post { $0.update(records) } }
+        self.shared.enrolment.observe { [dialer, voter = self.cluster.voter] records in
+            dialer.post { $0.update(records.hasRemoved(voter) ? Records() : records) }
+        }
         logger.notice(
             "server is listening",
             metadata: ["name": "\(settings.name)", "addr": "\(settings.address)", "version": "\(Version.current)"])

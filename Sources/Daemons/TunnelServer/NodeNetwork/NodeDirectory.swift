@@ -1,3 +1,4 @@
+import ClusterRecords
 import Synchronization
 import TunnelWire
 
@@ -19,8 +20,7 @@ final class NodeDirectory: Sendable {
     }
 
     private struct State {
-        /// Each with the address that it had before, if any.
-        var wanted: [String: NodeAddress?] = [:]
+        var wanted: [String: AddressRequest] = [:]
         /// What linked workers report about their own routes.
         var workerProblems: [String: String] = [:]
         var obstacles: [String: Obstacle] = [:]
@@ -40,12 +40,14 @@ final class NodeDirectory: Sendable {
     var current: NodeTable { self.table.withLock { $0 } }
 
     /// What a worker is told. If it has no address and is no ordinary Node, one is requested.
-    func info(for worker: String, earlier: NodeAddress?, isOrdinary: Bool = false) -> NodeNetworkInfo {
+    /// - Parameter place: nil unless its session has an enrolled token.
+    func info(for worker: String, earlier: NodeAddress?, place: WorkerPlace?) -> NodeNetworkInfo {
+        let request = AddressRequest(.worker(worker), earlier: earlier?.ip, isEnrolled: place != nil)
         var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
         let (readiness, obstacle, isNew): (Readiness, Obstacle?, Bool) = self.state.withLock { state in
             (
                 state.readiness, state.obstacles[worker],
-                address == nil && !isOrdinary && state.wanted.updateValue(earlier, forKey: worker) == nil
+                address == nil && place?.nodeIP == nil && state.wanted.updateValue(request, forKey: worker) == nil
             )
         }
         if isNew { self.changes.continuation.yield() }
@@ -62,7 +64,7 @@ final class NodeDirectory: Sendable {
     }
 
     /// The workers that have asked since the last call. Those that still have no address ask again at each announcement.
-    func takeRequests() -> [String: NodeAddress?] { self.state.withLock { exchange(&$0.wanted, with: [:]) } }
+    func takeRequests() -> [String: AddressRequest] { self.state.withLock { exchange(&$0.wanted, with: [:]) } }
 
     func problem(of worker: String) -> String? { self.state.withLock { $0.workerProblems[worker] } }
 

@@ -134,7 +134,7 @@ struct ServerNodeNetwork: Sendable {
                 device.explainAbsence("node_cidr \(overlap)", isRefused: true)
                 return .serverFailed
             }
-            if let error = await self.assign([(own, nil)], in: range)[own] {
+            if let error = await self.assign([AddressRequest(own)], in: range)[own] {
                 device.explainAbsence("no node address yet: \(error)", isRefused: error.kind == .refused)
                 return .serverFailed
             }
@@ -144,9 +144,9 @@ struct ServerNodeNetwork: Sendable {
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
         // Those that had an address come first, or a new worker might get it.
         var queue: ArraySlice<AddressRequest> = waiting.sorted {
-            ($0.value?.number ?? .max, $0.key) < ($1.value?.number ?? .max, $1.key)
+            ($0.value.earlier?.ipv4 ?? .max, $0.key) < ($1.value.earlier?.ipv4 ?? .max, $1.key)
         }
-        .map { (.worker($0.key), $0.value?.ip) }[...]
+        .map(\.value)[...]
         while !queue.isEmpty {
             // The workers have asked their other servers too.
             let batch: [AddressRequest] = queue.prefix(RecordTransaction.addressBatchLimit)
@@ -180,7 +180,7 @@ struct ServerNodeNetwork: Sendable {
             results = requests.map { _ in .failure(error) }
         }
         var errors: [AddressHolder: EnrolmentError] = [:]
-        for ((holder, _), result) in zip(requests, results) {
+        for (holder, result) in zip(requests.map(\.holder), results) {
             switch result {
             case .success(let address):
                 self.logger.info("node address is assigned", metadata: ["name": "\(holder)", "address": "\(address)"])

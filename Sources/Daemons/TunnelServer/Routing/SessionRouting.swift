@@ -121,7 +121,7 @@ final class SessionRouting {
         if !isAllowed {
             info.problem = self.holdsName ? "a shared token does not prove a node's name" : "another installation has this name"
         } else if let nodes = self.table.nodes {
-            info = nodes.info(for: self.client, earlier: self.claimed.device?.address, isOrdinary: self.place?.nodeIP != nil)
+            info = nodes.info(for: self.client, earlier: self.claimed.device?.address, place: self.place)
         }
         self.nodeAddress = info.address
         guard self.isListening, info != self.lastNetwork else { return }

@@ -76,6 +76,17 @@ final class SessionTable: LinkHost {
     // MARK: Admission
 
     func session(for peer: AuthenticatedPeer) -> SessionDecision {
+        let decision: SessionDecision = self.decide(on: peer)
+        if case .refuse = decision { self.noteTurnedAway(peer.hello.name, tokenID: peer.token?.id) }
+        return decision
+    }
+
+    private func noteTurnedAway(_ name: String, tokenID: String?) {
+        guard let tokenID, let worker = self.dependencies.access.enrolment.worker(name) else { return }
+        if worker.ephemeralSeconds != nil, worker.key(withID: tokenID) != nil { self.reading.turnedAway.insert(name) }
+    }
+
+    private func decide(on peer: AuthenticatedPeer) -> SessionDecision {
         let hello = peer.hello
         if self.isFrozen { return .refuse(.handoff) }
         switch self.dependencies.access.current.admit(hello.name, tokenID: peer.token?.id, key: peer.token?.key) {
@@ -160,6 +171,9 @@ final class SessionTable: LinkHost {
         self.byID[session.id] = nil
         if self.names.remove(session) { self.review(session.name) }
         self.admission.release()
+        if case .closedHere(let code, _) = end, code != .superseded {
+            self.noteTurnedAway(session.name, tokenID: session.tokenID)
+        }
         var sample = session.takeSample()
         sample.isSeen = end != .resumeExpired
         sample.hasExpired = end == .resumeExpired

@@ -40,7 +40,8 @@ struct Leave: MachineCommand {
         let extra: ExtraSteps
         if existing.role == .server {
             plan = try LeavePlan(controller: existing, status: await status(of: existing), force: force)
-            extra = try await ControllerSteps.leave(existing, isLast: plan.isLastController)
+            extra =
+                plan.sparesKubernetes ? ExtraSteps() : try await ControllerSteps.leave(existing, isLast: plan.isLastController)
         } else {
             plan =
                 keepToken

@@ -86,13 +86,18 @@ struct AddressOptions: ParsableArguments {
     var hasOnlyListen: Bool { advertise.isEmpty && peerAddress == nil }
     var isEmpty: Bool { hasOnlyListen && listen == nil }
 
-    func addresses(for existing: Installation) throws -> ControllerAddresses {
-        guard !advertise.contains(Self.placeholder) else {
-            throw SetupError(
-                .usage, "replace \(Self.placeholder) with the address or DNS name at which workers reach this machine")
+    var given: ControllerAddresses.Options {
+        get throws(SetupError) {
+            guard !advertise.contains(Self.placeholder) else {
+                throw SetupError(
+                    .usage, "replace \(Self.placeholder) with the address or DNS name at which workers reach this machine")
+            }
+            return ControllerAddresses.Options(advertise: advertise, peer: peerAddress, listen: listen)
         }
-        let addresses = try ControllerAddresses(
-            .init(advertise: advertise, peer: peerAddress, listen: listen), earlier: existing.record?.controller)
+    }
+
+    func addresses(for existing: Installation) throws -> ControllerAddresses {
+        let addresses = try ControllerAddresses(given, earlier: existing.record?.controller)
         // Otherwise the service would retry forever. Later runs find their own server or socket unit on the port.
         guard existing.configuration == nil, !existing.isRunning else { return addresses }
         try existing.otherListeners.expectFree(addresses.listen) { "choose another, as in --advertise HOST:\($0)" }

@@ -54,8 +54,9 @@ final class SetupReport: SetupConsole {
 
     /// Notes the addresses that may be mistyped.
     func warn(about addresses: ControllerAddresses) {
-        let local = ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } }
-        let doubts = addresses.doubts(local: Set(local)) { (try? SocketAddress.makeAddressResolvingHost($0, port: 1)) != nil }
+        let doubts = addresses.doubts(local: IPAddress.ofThisMachine) {
+            (try? SocketAddress.makeAddressResolvingHost($0, port: 1)) != nil
+        }
         warn(doubts)
     }
 
@@ -155,6 +156,13 @@ extension SetupReport {
         let stop = existing.isRunning ? "  \(existing.command("stop"))\n" : ""
         let verb = existing.isRunning ? "restart" : "start"
         return "\(subject) is set up. systemd does not manage it, so \(verb) it yourself:\n\n\(stop)  \(startCommand)"
+    }
+}
+
+extension IPAddress {
+    /// Empty where a sandbox forbids the question.
+    static var ofThisMachine: Set<IPAddress> {
+        Set(((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } })
     }
 }
 

@@ -7,6 +7,10 @@ enum QuorumDiagnosis {
     static func findings(_ daemon: DaemonFacts, configuredEngine: ClusterSettings.Engine) -> [Finding] {
         guard let status = daemon.server else { return [Finding(.quorum, .skipped, daemon.absence)] }
         guard status.role != .single else { return [Finding(.quorum, .ok, "a single server needs none")] }
+        if status.removed ?? false {
+            return [Finding(.quorum, .fault, "this controller was removed from its cluster", remedy: "run gotunnelctl leave")]
+        }
+        if let split = status.split { return [Finding(.quorum, .fault, split.message, remedy: split.remedy)] }
         let engine = status.engine.flatMap(ClusterSettings.Engine.init) ?? configuredEngine
         let warnings: [String?] = [status.engineWarning, ServerStatus.warning(aboutElections: status.recentElections ?? 0)]
         return (engine == .etcd ? [Self.etcd(status)] : Self.embedded(status))
@@ -67,7 +71,7 @@ enum QuorumDiagnosis {
                 remedy: "if this lasts, check that this server reaches the leader, and run gotunnelctl doctor on the others")
         }
         guard down.isEmpty else {
-            let removal = "run gotunnelctl cluster remove \(down.count == 1 ? down[0] : "NAME")"
+            let removal = "run gotunnelctl remove \(down.count == 1 ? down[0] : "NAME")"
             return Finding(
                 .quorum, .warning, "\(leader) leads, \(tally)", remedy: "\(restore); if gone for good, \(removal)")
         }

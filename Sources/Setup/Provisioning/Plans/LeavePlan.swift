@@ -14,6 +14,8 @@ package struct LeavePlan: Sendable {
     package private(set) var advice: String?
     /// Whether the cluster ends with this controller.
     package private(set) var isLastController = false
+    /// Whether the cluster goes on apart from this controller, and still needs what it has in Kubernetes.
+    package private(set) var sparesKubernetes = false
 
     /// Whether there is anything to leave. Throws for a configuration that was written by hand.
     package static func isNeeded(_ existing: Installation) throws(SetupError) -> Bool {
@@ -65,6 +67,17 @@ package struct LeavePlan: Sendable {
             throw SetupError(
                 .unavailable, "gotunnel-server is not running, so it cannot give up its vote; start it, or pass --force")
         }
+        if status?.removed ?? false { return }
+        if let status, let split = status.split, force || status.members == [name] {
+            let others: String = split.others.map(\.description).joined(separator: ", ")
+            if status.members != [name], status.leader != nil { beforeStop = [giveUpVote(name, force: true)] }
+            sparesKubernetes = true
+            confirmation = [
+                Self.confirm("The cluster goes on with \(others). Changes that only this side knows are lost, revocations too.")
+            ]
+            advice = "To join it, run there:\n\n  gotunnelctl invite --controller --replace"
+            return
+        }
         isLastController = status?.members == [name]
         guard !isLastController else {
             confirmation = [Self.confirm("\(name) is the only voter. Leaving deletes the cluster with its enrolled workers.")]
@@ -76,7 +89,7 @@ package struct LeavePlan: Sendable {
             ]
         }
         if status?.members.contains(name) == true { beforeStop = [giveUpVote(name, force: force)] }
-        advice = "Run on another controller:\n\n  gotunnelctl cluster remove \(name)"
+        advice = "Run on another controller:\n\n  gotunnelctl remove \(name)"
     }
 
     package func steps(with extra: ExtraSteps = ExtraSteps()) -> [Step] {
@@ -96,6 +109,7 @@ package struct LeavePlan: Sendable {
         }
         steps += afterStop + extra.after
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
+        if role == .server, FileChanges.exists(machine.restoreJournal) { steps.append(.remove(machine.restoreJournal)) }
         if existing.proxyPassword != nil { steps.append(.remove(machine.proxyPassword)) }
         if existing.record?.hasWebSocketCA == true { steps.append(.remove(machine.websocketCA)) }
         steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }

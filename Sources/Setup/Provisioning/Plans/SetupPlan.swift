@@ -12,7 +12,7 @@ package struct SetupPlan: Sendable {
 
     package let record: SetupRecord
     private let existing: Installation
-    private let configuration: ConfigurationChange
+    let configuration: ConfigurationChange
     private let secret: String
     /// Nil for a worker that is not dialled.
     private var listen: HostPort?

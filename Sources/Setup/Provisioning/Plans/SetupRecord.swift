@@ -121,6 +121,9 @@ extension Machine {
         path("/etc/systemd/system/\(unit(of: role)).service.d/gotunnelctl-low-port.conf")
     }
 
+    /// Says what the last restore has written, so that it can be undone.
+    package var restoreJournal: String { "\(configurationDirectory)/server.restored" }
+
     /// Holds a join's token from before the request until the machine is set up.
     func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).joining" }
 }

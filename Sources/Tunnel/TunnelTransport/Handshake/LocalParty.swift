@@ -12,6 +12,7 @@ package struct LocalParty: Sendable {
     package var cluster: String
     /// Program name and version, for display.
     package var software: String
+    package var timeline = TimelineGate()
 
     package init(
         role: WireRole, name: String, installation: WireID, instance: WireID, cluster: String = "", software: String
@@ -35,6 +36,8 @@ package struct LocalParty: Sendable {
             | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
             | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6 | HelloCapability.pairSignals
             | HelloCapability.usage
+        if self.role == .server { hello.capabilities |= HelloCapability.timelines }
+        hello.timeline = self.timeline.id
         return hello
     }
 }

@@ -55,6 +55,10 @@ package enum PeerCheck {
                 "\(short(peer.name)) belongs to cluster \(id(peer.cluster)), \(short(own.name)) to \(id(own.cluster)): "
                     + "correct peers, or join with an empty state_dir")
         }
+        if own.timeline.refuses(peer) {
+            return Close(
+                .forbidden, "\(short(own.name)) was restored from a backup without \(short(peer.name)): see gotunnelctl doctor")
+        }
         if peer.name == own.name {
             return Close(.forbidden, "two servers are called \(short(own.name)): give each a unique name")
         }

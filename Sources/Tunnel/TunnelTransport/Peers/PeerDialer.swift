@@ -49,8 +49,8 @@ package struct PeerDialer {
     }
 
     /// Dials a control link. Call on the event loop, where `completion` is called once; it must start or close the link.
-    /// - Parameter vet: called after ``PeerCheck`` with the peer's HELLO, which is not authenticated yet. Returns nil to
-    ///   continue, or the CLOSE to send.
+    /// - Parameter vet: called with the peer's HELLO, which is not authenticated yet. Returns nil to continue, or the CLOSE to
+    ///   send. An objection of ``PeerCheck`` takes precedence.
     package func control(
         host: String, port: Int, pace: PeerPace = PeerPace(), vet: @escaping (Hello) -> Close? = { _ in nil },
         completion: @escaping (Result<PeerLink, HandshakeError>) -> Void
@@ -77,7 +77,10 @@ package struct PeerDialer {
 
     private func checked(_ vet: @escaping (Hello) -> Close?) -> (Hello) -> Close? {
         let party = self.party
-        return { peer in PeerCheck.objection(to: peer, of: party) ?? vet(peer) }
+        return { peer in
+            let objection: Close? = vet(peer)
+            return PeerCheck.objection(to: peer, of: party) ?? objection
+        }
     }
 
     private func dialer(_ purpose: LinkPurpose) -> LinkDialer {

@@ -1,0 +1,40 @@
+/// `split` in a server's status: a restore has set running controllers of one cluster apart.
+package struct SplitStatus: Codable, Sendable, Equatable {
+    /// A controller on the other side.
+    package struct Controller: Codable, Sendable, Equatable, CustomStringConvertible {
+        package enum State: String, Codable, Sendable {
+            /// Its side has a leader.
+            case led
+            case leaderless
+            /// It was restored, and is its own only voter.
+            case restored
+            /// It has another cluster secret, or runs a version before 0.6.0.
+            case unknown
+        }
+
+        package var name: String
+        package var host: String?
+        package var state: State
+
+        package init(name: String, host: String?, state: State) {
+            self.name = name
+            self.host = host
+            self.state = state
+        }
+
+        package var description: String { self.host.map { "\(self.name) at \($0)" } ?? self.name }
+    }
+
+    package var others: [Controller]
+    /// Whether this server has stopped taking changes.
+    package var suspended: Bool
+    package var message: String
+    package var remedy: String
+
+    package init(others: [Controller], suspended: Bool, message: String, remedy: String) {
+        self.others = others
+        self.suspended = suspended
+        self.message = message
+        self.remedy = remedy
+    }
+}

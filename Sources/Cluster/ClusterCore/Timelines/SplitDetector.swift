@@ -1,0 +1,101 @@
+import ClusterAPI
+import Support
+import TunnelWire
+
+/// A running server of the same cluster on another timeline.
+package struct Rival: Equatable, Sendable {
+    package var name: ServerName
+    package var installation: WireID
+    /// Nil if it has only dialled this server, and was refused.
+    package var host: String?
+    /// Nil if it has another cluster secret, or runs a version before 0.6.0. Nothing about it is authenticated then.
+    package var report: TimelineReport?
+
+    package init(name: ServerName, installation: WireID, host: String?, report: TimelineReport? = nil) {
+        self.name = name
+        self.installation = installation
+        self.host = host
+        self.report = report
+    }
+}
+
+/// Decides what a server does when a restore has split its cluster. Sans-IO.
+///
+/// Neither side takes the other's state. A restored controller that no other has joined stops taking changes, and any other
+/// side goes on. Both tell the operator, who chooses.
+package struct SplitDetector: Sendable {
+    package enum Stance: Equatable, Sendable {
+        case active
+        /// See `Suspension.listening`.
+        case listening
+        /// It takes no changes.
+        case standingBack
+    }
+
+    private struct Meeting {
+        var rival: Rival
+        var time: Instant
+    }
+
+    /// A server dials a missing peer within two seconds of its last attempt, which takes up to two more.
+    package static let listeningTime: Duration = .seconds(5)
+    /// A rival that has not been heard for this long counts as stopped.
+    package static let memory: Duration = .seconds(10)
+    /// Anybody can claim to be a rival, so those without a report are limited.
+    private static let unverifiedLimit: Int = 16
+
+    private var meetings: [WireID: Meeting] = [:]
+    private var listensSince: Instant?
+
+    package init() {}
+
+    /// The server's port has opened.
+    package mutating func start(now: Instant) { self.listensSince = now }
+
+    /// - Parameter survivors: the installations that are to follow this server's restore.
+    package mutating func meet(_ rival: Rival, survivors: Set<WireID>, now: Instant) {
+        // The operator has agreed on the understanding that it has no leader.
+        if survivors.contains(rival.installation), !(rival.report?.hasLeader ?? false) {
+            self.meetings[rival.installation] = nil
+            return
+        }
+        self.meetings = self.meetings.filter { now - $0.value.time < Self.memory }
+        let known: Rival? = self.meetings[rival.installation]?.rival
+        if rival.report == nil {
+            guard known?.report == nil, known != nil || self.meetings.count < Self.unverifiedLimit else { return }
+        }
+        var meeting = Meeting(rival: rival, time: now)
+        meeting.rival.host = rival.host ?? known?.host
+        self.meetings[rival.installation] = meeting
+    }
+
+    package func rivals(of own: TimelineReport, now: Instant) -> [Rival] {
+        let recent: [Rival] = self.meetings.values.filter { now - $0.time < Self.memory }.map(\.rival)
+        let rivals: [Rival] = recent.filter { rival in
+            // A stranger who dials must not be able to raise an alarm in a cluster that works.
+            guard let report = rival.report else { return rival.host != nil || own.isUntouched }
+            return report.cluster == own.cluster && report.timeline?.id != own.timeline?.id
+        }
+        return rivals.sorted { ($0.name, $0.host ?? "") < ($1.name, $1.host ?? "") }
+    }
+
+    package func stance(of own: TimelineReport, among rivals: [Rival], now: Instant) -> Stance {
+        guard own.isLoneRestore else { return .active }
+        if own.isUntouched, now - (self.listensSince ?? now) < Self.listeningTime { return .listening }
+        return rivals.contains { Self.standsBack(own, for: $0.report) } ? .standingBack : .active
+    }
+
+    private static func standsBack(_ own: TimelineReport, for other: TimelineReport?) -> Bool {
+        guard let other else { return own.isUntouched }
+        if other.isUntouched { return own.isUntouched && Self.precedes(other, own) }
+        // Two copies that have both led stand back for each other, and so have no leader.
+        return own.isUntouched || other.hasLeader || other.isLoneRestore
+    }
+
+    /// Of the restores that start together, one goes ahead: preferably one that the workers will find.
+    private static func precedes(_ one: TimelineReport, _ other: TimelineReport) -> Bool {
+        guard let one = one.timeline, let other = other.timeline else { return false }
+        guard one.isAtOwnAddress == other.isAtOwnAddress else { return one.isAtOwnAddress }
+        return (one.id.high, one.id.low) < (other.id.high, other.id.low)
+    }
+}

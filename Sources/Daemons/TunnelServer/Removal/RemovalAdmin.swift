@@ -1,0 +1,117 @@
+import AdminModel
+import ClusterAPI
+import ClusterRecords
+import Logging
+import Support
+import TunnelWire
+
+/// Carries out a `RemovalPlan`. Every step can be repeated, so a second run finishes an interrupted one.
+struct RemovalAdmin {
+    /// How long a running machine is given to take its removal in.
+    private static let departureTime: Duration = .seconds(5)
+
+    let shared: SharedState
+    let writer: RecordWriter
+    /// The clients that this server reports as missing.
+    let missing: Set<String>
+
+    func remove(_ request: RemovalRequest) async throws -> RemovalResult {
+        let plan: RemovalPlan = await self.plan(for: request.name)
+        if let suspension = plan.view.suspension { throw AdminError(503, suspension.description) }
+        var result: RemovalResult = try plan.result(for: request.role, now: .now())
+        if request.dryRun ?? false { return result }
+        switch result.role {
+        case .worker: try await self.removeWorker(plan.name)
+        case .controller: try await self.removeController(plan)
+        }
+        self.shared.logger.notice("machine was removed", metadata: ["name": "\(plan.name)", "role": "\(result.role.rawValue)"])
+        let confirmation: Confirmation = await Confirmation.collect(from: self.shared.cluster)
+        for (server, reason) in confirmation.missing.sorted(by: { $0.key < $1.key }) {
+            result.remaining.append("\(server) has not confirmed the removal, and may still accept \(plan.name): \(reason)")
+        }
+        if let split = self.shared.split.current.status { result.remaining.append("\(split.message); see gotunnelctl doctor") }
+        return result
+    }
+
+    /// `gotunnelctl cluster remove`: takes the vote. A second run stops listing a server that is down, which may return as a learner.
+    func removeVoter(_ name: ServerName) async throws {
+        let plan: RemovalPlan = await self.plan(for: name)
+        let isFormer: Bool = plan.view.records.formerController(name) != nil
+        if plan.voter != nil || plan.view.retired.contains(name) || !isFormer { try await self.takeVote(plan) }
+        // The first record would end the compatibility with version 0.1.0.
+        guard plan.voter == nil, name != plan.own, plan.view.linked[name] == nil, !plan.view.records.isEmpty else { return }
+        try await self.retire(plan, isFinal: false)
+    }
+
+    private func plan(for name: String) async -> RemovalPlan {
+        let directory: ClusterDirectory = self.shared.directory
+        var plan = RemovalPlan(name: name, own: self.shared.name, view: await self.shared.cluster.view())
+        plan.known = directory.knownPeers
+        plan.isOnline = directory.clientNames.contains(name)
+        plan.isMissed = self.missing.contains(name) || self.shared.routing.isTunnelled(name)
+        plan.isNode = self.shared.routing.watcher?.withView { $0.nodes.objects.values.contains { $0.name == name } } ?? false
+        plan.reservedPorts = (directory.reservations[name]?.ports ?? []).filter { !$0.isReleased }.map(\.port.number).sorted()
+        plan.dependants = directory.registrations.filter { Array($1.keys) == [name] && directory.ownRecord(of: $0) == nil }.keys
+            .sorted()
+        plan.hasClusterSecret = !(self.shared.settings.current.cluster?.secrets ?? []).isEmpty
+        return plan
+    }
+
+    private func removeWorker(_ name: String) async throws {
+        // This comes first, so that the name is still known after an interruption.
+        try await self.writer.administer { $0.noteRemoval(ofWorker: name) }
+        // This server's copy may have lacked an invitation, so it ends only with a transaction that finds nothing.
+        while try await self.writer.administer({ $0.revoke(name) }) != RecordTransaction.Revocation() {}
+        // A server that still has its session would reserve its ports again.
+        _ = await Confirmation.collect(from: self.shared.cluster)
+        let directory: ClusterDirectory = self.shared.directory
+        for reservation in directory.reservations[name]?.ports ?? [] where !reservation.isReleased {
+            directory.release(reservation.port, of: name)
+        }
+    }
+
+    private func removeController(_ plan: RemovalPlan) async throws {
+        let name: ServerName = plan.name
+        if plan.voter != nil { try await self.takeVote(plan) }
+        try await self.retire(plan, isFinal: true)
+        let view: ClusterView = await self.shared.cluster.view(within: Self.departureTime) { view in
+            view.linked[name] == nil && !view.members.contains { $0.name == name }
+        }
+        guard view.linked[name] == nil else {
+            throw AdminError(
+                409, "\(name) has lost its vote but still runs, as versions before 0.6.0 do; stop it, then repeat this command")
+        }
+        if view.retired.contains(name) { try await self.shared.cluster.perform(.forgetVoter(name)) }
+    }
+
+    private func takeVote(_ plan: RemovalPlan) async throws {
+        let name: ServerName = plan.name
+        // Otherwise a controller whose join is unfinished would make itself a voter again.
+        if self.shared.enrolment.contains(RecordKind.controller.key(name)) {
+            try await self.writer.administer { $0.completeJoin(ofController: name) }
+        }
+        try await self.shared.cluster.perform(.removeVoter(name))
+    }
+
+    private func retire(_ plan: RemovalPlan, isFinal: Bool) async throws {
+        let former: FormerController = plan.formerController(isFinal: isFinal)
+        while try await !self.writer.administer({ [name = plan.name] in $0.retire(controller: name, as: former) }) {}
+    }
+}
+
+extension ClusterEngine {
+    /// `administer` for the admin API, with its errors.
+    func perform(_ command: ClusterCommand) async throws {
+        let outcome: RequestOutcome
+        do {
+            outcome = try await self.administer(command)
+        } catch {
+            throw AdminError(504, "\(error)")
+        }
+        switch outcome {
+        case .done, .assigned: return
+        case .refused(let reason): throw AdminError(409, reason)
+        case .conflict: throw AdminError(409, "the cluster changed meanwhile: try again")
+        }
+    }
+}

@@ -1,0 +1,45 @@
+import Glibc
+import Provisioning
+import Support
+
+/// A directory of dated backups. Several controllers and clusters can share one, because each counts only its own files.
+package struct BackupDirectory {
+    private let path: String
+    private let prefix: String
+    private let name: String
+
+    package init(_ path: String, for backup: ClusterBackup) {
+        let cluster: Substring = (backup.state.cluster?.description ?? "").prefix(8)
+        self.path = path.hasSuffix("/") ? String(path.dropLast()) : path
+        self.prefix = "gotunnel-\(backup.controller)-\(cluster)-"
+        // Some file systems forbid colons.
+        self.name = self.prefix + backup.time.description.filter { $0 != ":" } + ".backup"
+    }
+
+    package static func exists(_ path: String) -> Bool {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+    }
+
+    /// The path for this backup.
+    package var file: String { "\(self.path)/\(self.name)" }
+
+    /// It creates no parent, because a missing one is more likely a typing error or a volume that is not mounted.
+    package func create() throws(SetupError) {
+        guard !Self.exists(self.path + "/"), mkdir(self.path, 0o700) != 0 else { return }
+        throw errno == EEXIST
+            ? SetupError(.usage, "\(self.path) is not a directory; name one for --keep")
+            : ControllerFiles.failure("create", self.path)
+    }
+
+    /// Deletes the oldest backups, but never this one, whatever the clock says. Returns their paths.
+    package func prune(keeping count: Int) throws(SetupError) -> [String] {
+        let earlier: [String] = try FileCollector.names(in: self.path + "/").filter { name in
+            guard name != self.name, name.hasPrefix(self.prefix) else { return false }
+            return name.dropFirst(self.prefix.count).wholeMatch(of: /\d{4}-\d\d-\d\dT[\d.]+Z\.backup/) != nil
+        }
+        let surplus: [String] = earlier.sorted().dropLast(count - 1).map { "\(self.path)/\($0)" }
+        for path in surplus where unlink(path) != 0 && errno != ENOENT { throw ControllerFiles.failure("delete", path) }
+        return surplus
+    }
+}

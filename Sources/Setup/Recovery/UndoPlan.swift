@@ -1,0 +1,126 @@
+import ClusterAPI
+import ClusterCore
+import Identity
+import Provisioning
+import Settings
+import Support
+import TunnelWire
+
+/// Plans `gotunnelctl restore --undo`, which leaves the machine as it was before the restore, and asks neither Kubernetes nor
+/// another controller. Planning only reads.
+package struct UndoPlan: Sendable {
+    private let journal: RestoreJournal
+    private let existing: Installation
+    private let controller: Controller?
+    /// The state that the restore has written; nil if it did not get that far, or an undo has removed it.
+    private let restored: StoredState?
+
+    /// - Parameter controller: nil if the configuration is missing or invalid.
+    package init(_ existing: Installation, controller: Controller?) throws {
+        guard let journal = RestoreJournal.load(on: existing.machine) else {
+            throw SetupError(
+                .configuration, "there is no restore to undo on this machine; gotunnelctl leave retires a controller")
+        }
+        let stored: (id: WireID, state: StoredState)? =
+            journal.isComplete
+            ? try Controller.stored(of: journal.name, in: journal.stateDirectory, mayBeRenamed: true) : nil
+        let isRestored: Bool = stored?.id.description == journal.voter
+        let isAlone: Bool = stored?.state.voters.voters.count == 1
+        // Until the restore has finished, a state from etcd still lists the lost controllers.
+        let listsLost: Bool =
+            stored?.state.state.era.engine == .etcd && SystemFiles().exists("\(journal.stateDirectory)/\(RestoreMarker.fileName)")
+        guard isRestored ? isAlone || listsLost : stored == nil || journal.start == .state else {
+            throw SetupError(
+                .configuration,
+                "\(journal.name) has formed a cluster with other controllers since the restore; use gotunnelctl leave")
+        }
+        self.journal = journal
+        self.existing = existing
+        self.controller = controller
+        self.restored = isRestored ? stored?.state : nil
+        guard controller != nil || !self.hasLed else {
+            throw SetupError(
+                .configuration,
+                "\(journal.name) cannot be backed up before the undo; see gotunnelctl config check, then repeat this command")
+        }
+    }
+
+    package var name: String { self.journal.name }
+
+    /// Whether the machine was a controller before, and so is one afterwards.
+    package var leavesController: Bool { self.journal.start != .nothing }
+
+    /// Whether the restored controller has led, and so may have taken changes.
+    package var hasLed: Bool {
+        guard let restored else { return false }
+        return !(restored.state.records?.timeline?.isUntouched(at: restored.ballot) ?? false)
+    }
+
+    /// What to run on another controller, so that this one has a vote in its cluster; nil if it still has that.
+    package var wayBack: String? {
+        switch self.journal.start {
+        // It has no name, because a copy has had that of the controller that stays.
+        case .nothing: "gotunnelctl invite --controller --replace"
+        case .configuration: "gotunnelctl cluster add \(self.name)"
+        case .state: nil
+        }
+    }
+
+    /// - Parameter cleanup: removes what a server leaves in the kernel and the firewall.
+    package func steps(cleanup: [Step]) async throws -> [Step] {
+        let machine: Machine = self.existing.machine
+        let copy: String = machine.path("/var/lib/gotunnel/undone-\(self.journal.voter.prefix(8)).backup")
+        var steps: [Step] = []
+        if self.hasLed {
+            let details: String =
+                "\(self.name) stops serving the restored cluster. The changes that it has taken, revocations too, are kept only in \(copy)."
+            steps.append(.confirm(question: "Undo the restore?", details: details))
+        } else if self.restored == nil, self.journal.isComplete, !self.leavesController {
+            steps.append(
+                .confirm(
+                    question: "Undo the restore?", details: "The configuration of \(self.name) is deleted, with any later edits.")
+            )
+        }
+        steps += await RestorePlan.stopSteps(self.controller, on: machine)
+        if self.hasLed, let controller {
+            steps.append(.directory(ControllerFiles.parent(of: copy), mode: 0o755))
+            steps.append(
+                .task("write \(copy)") {
+                    try StateFile.write(await controller.backUp().backup.bytes, to: copy, mode: 0o600)
+                    return .done
+                })
+        }
+        steps += self.leavesController ? self.stateSteps : try cleanup + self.fileSteps()
+        if self.leavesController { steps += [.enable([machine.unit(of: .server)]), .start(machine.unit(of: .server))] }
+        // This comes last, so that an interrupted run can be repeated.
+        return steps + [.remove(machine.restoreJournal)]
+    }
+
+    private var stateSteps: [Step] {
+        guard self.restored != nil else { return [] }
+        let path: String = "\(self.journal.stateDirectory)/cluster.state"
+        let marker: Step = .remove("\(self.journal.stateDirectory)/\(RestoreMarker.fileName)")
+        guard self.journal.start == .state else { return [marker, .remove(path)] }
+        // Its voter id has cast no vote since, so the old state is as good as that of a server that was switched off.
+        return [marker, .task("put \(path).saved back") { try ControllerFiles.move("\(path).saved", to: path) }]
+    }
+
+    private func fileSteps() throws -> [Step] {
+        let directory: String = self.journal.stateDirectory
+        var state: [String] = [directory]
+        if self.journal.displaced.contains(where: { $0.hasPrefix(directory + "/") }) {
+            let earlier: [String] = self.journal.displaced + self.journal.displaced.map(RestoreJournal.savedPath)
+            state = try FileCollector.names(in: directory).map { "\(directory)/\($0)" }.filter { !earlier.contains($0) }
+        }
+        // A repeated run must not take the earlier state for the restored one.
+        var undone: RestoreJournal = self.journal
+        undone.isComplete = false
+        // The configuration goes before the others: while it is there, a repeated run expects the files that it names.
+        let others: [String] = self.journal.created.filter { $0 != self.existing.configurationPath }
+        let returns: [Step] = self.journal.displaced.map { path in
+            .task("put the earlier \(path) back") { try ControllerFiles.move(RestoreJournal.savedPath(of: path), to: path) }
+        }
+        let removals: [Step] = (state + [self.existing.configurationPath] + others).map(Step.remove)
+        return [try undone.step(on: self.existing.machine)] + removals + returns
+    }
+}

@@ -1,0 +1,30 @@
+import TunnelWire
+
+/// Keeps a restored cluster from linking with the servers of the cluster that it was copied from.
+///
+/// The side with the later restore decides, because only it knows what the operator has agreed to.
+package struct TimelineGate: Equatable, Sendable {
+    /// Nil if this server's state was never restored. A later restore has a higher id.
+    package var id: WireID?
+    /// The installations that the operator has told to follow the restore.
+    package var survivors: Set<WireID> = []
+    /// The voters and the joining controllers. A version before 0.6.0 names no timeline, and is recognised by its name.
+    package var members: Set<ServerName> = []
+    /// The members that have taken a former controller's name, which that one must not be admitted by.
+    package var successors: [ServerName: WireID] = [:]
+
+    package init() {}
+
+    /// Whether a server of this cluster has a state that must not be mixed with this one's.
+    package func separates(_ peer: Hello) -> Bool {
+        // A server without a cluster has nothing to lose.
+        guard !peer.cluster.isEmpty, peer.timeline != self.id, !self.survivors.contains(peer.installation) else { return false }
+        guard !peer.supportsTimelines, self.members.contains(peer.name) else { return true }
+        return self.successors[peer.name, default: peer.installation] != peer.installation
+    }
+
+    package func refuses(_ peer: Hello) -> Bool {
+        guard let id = self.id, self.separates(peer) else { return false }
+        return id.high >= peer.timeline?.high ?? 0
+    }
+}
