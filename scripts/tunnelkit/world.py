@@ -106,11 +106,11 @@ class World(Topology):
         self.children.kill(name)
         shutil.rmtree(self[name].root)
 
-    def restore(self, name: str, file: Path) -> Any:
+    def restore(self, name: str, file: Path, *options: object) -> Any:
         """Returns the JSON of the run that finds the server started."""
-        self[name].ctl("restore", file, "--yes")
+        self[name].ctl("restore", file, "--yes", *options)
         self[name].start()
-        return self[name].ctl("restore", file, "--yes")
+        return self[name].ctl("restore", file, "--yes", *options)
 
     def set_settings(self, text: str, server: str = "c1") -> None:
         (self.directory / "settings.yaml").write_text(text)

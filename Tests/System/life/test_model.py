@@ -62,7 +62,7 @@ class Life:
         else:
             self.world.must("c2", "leave")
             self.world.children.kill("c2")
-            self.world.must("c1", "cluster", "remove", "c2")
+            self.world.must("c1", "remove", "c2", "--yes")
             self.voters = ["c1"]
 
     def restore(self, name):

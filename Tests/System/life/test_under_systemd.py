@@ -47,6 +47,16 @@ def view(controller):
         "settings": controller.run("gotunnelctl", "settings", "show")}
 
 
+def back_up_by_timer(controller):
+    unit = "gotunnel-server-backup"
+    assert controller.run("systemctl", "show", "--value", "--property=UnitFileState", f"{unit}.timer") == "disabled\n"
+    drop_in = controller.path(f"/run/systemd/system/{unit}.timer.d/now.conf")
+    drop_in.parent.mkdir(parents=True)
+    drop_in.write_text("[Timer]\nOnActiveSec=0\nRandomizedDelaySec=0\nAccuracySec=1s\n")
+    controller.run("systemctl", "enable", "--now", f"{unit}.timer")
+    return wait_for("the timer has made a backup", partial(controller.run, "sh", "-c", "cat /var/backups/gotunnel/*.backup"))
+
+
 def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
     with private_namespaces(), ExitStack() as stack:
         lab = Lab(debs, directory)
@@ -68,7 +78,7 @@ def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
                 workers[name].ctl("expose", 80, "--port", port)
             wait_for("c1 knows both ports", lambda: len(view(c1)["ports"]) == 2)
             wait_for("the neighbours link directly", is_direct)
-            before, backup = view(c1), c1.run("gotunnelctl", "backup", "-")
+            before, backup = view(c1), back_up_by_timer(c1)
             assert {state for state, _ in before["workers"].values()} == {"online"}
             for machine in old.values():
                 machine.run("ip", "link", "delete", "eth0")
@@ -76,6 +86,9 @@ def test_restore_and_two_joins_bring_every_kind_of_worker_back(debs, directory):
 
         c1 = lab.boot(stack, "c1")
         c1.path("/run/backup").write_text(backup)
+        c1.run("gotunnelctl", "restore", "/run/backup", "--name", "wrong", timeout=180)
+        c1.run("gotunnelctl", "restore", "--undo", "--yes", timeout=180)
+        assert "gotunnel0" not in c1.run("ip", "link")
         assert "The cluster is back on c1" in c1.run("sh", "-c", "gotunnelctl restore - < /run/backup", timeout=180)
         for controller in (c1, *lab.add_controllers(stack, c1).values()):
             wait_for("the cluster is as it was", lambda controller=controller: view(controller) == before, 90)

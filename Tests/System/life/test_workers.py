@@ -84,6 +84,26 @@ def test_an_outage_keeps_a_pool_and_a_successor_gets_its_name(world):
     assert sorted(properties(c1)) == ["local", "p1", "p2"]
 
 
+def test_a_pool_that_is_turned_away_has_not_gone(world):
+    """The leader's policy admits it, but it reaches only the controller whose own file does not."""
+    world.host("c1", "203.0.113.11")
+    world.host("c2", "203.0.113.12")
+    world.site("router", "198.51.100.2", p1="192.168.1.11", gone="192.168.1.12")
+    world.init("c1", "c2")
+    world.join("gone", "--ephemeral", "10s")
+    with world.cut("p1", "203.0.113.11"):
+        world.join("p1", "--ephemeral", "5s")
+        wait_for("the leader has seen p1", lambda: world["c1"].status()["workers"]["online"] == 2)
+        policy = world["c2"].drop_in("clients: {gone: {}}")
+        world.must("c2", "reload")
+        world["gone"].stop()
+        wait_for("the worker that has gone is revoked", lambda: "gone" not in properties(world["c1"]), 120)
+        assert "p1" in properties(world["c1"])
+    policy.unlink()
+    world.must("c2", "reload")
+    wait_for("p1 returns", world["p1"].linked)
+
+
 def test_two_daemons_do_not_compete_for_a_port(world):
     world.host("c1", "203.0.113.11")
     world.host("w1", "198.51.100.7")
