@@ -172,7 +172,7 @@ import TunnelWire
     @Test func aRefusalNamesTheRecordsThatItRestsOn() {
         var transaction = RecordTransaction([:], now: self.now)
         #expect(transaction.revoke("w1") == RecordTransaction.Revocation())
-        #expect(transaction.writes == [RecordWrite(key: "worker/w1", expected: nil, value: nil)])
+        #expect(transaction.writes == ["node/w1", "worker/w1"].map { RecordWrite(key: $0, expected: nil, value: nil) })
     }
 
     @Test mutating func expiredInvitationsAreDeletedByLaterOnes() throws {

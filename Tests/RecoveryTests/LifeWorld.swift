@@ -249,13 +249,13 @@ struct LifeWorld {
         self.model.remove(name)
     }
 
-    /// All workers run, and are kept out for an hour, by this server's policy or by another's. The model expects no change.
+    /// All workers run, and are kept out for five minutes, by this server's policy or by another's. The model expects no change.
     private mutating func applyWrongPolicy() throws {
         let isOwnPolicy = self.pick([true, false])
         self.log.append("a wrong policy")
         var ephemeral = EphemeralWorkers()
         ephemeral.apply(self.records.changes(since: [:]))
-        for second in stride(from: 0, to: 3_600, by: 15) {
+        for second in stride(from: 0, to: 300, by: 15) {
             let now = Instant(nanoseconds: 0) + .seconds(second)
             if !isOwnPolicy { ephemeral.noteTurnedAway(Self.names, now: now) }
             let verdict = ephemeral.observe(

@@ -15,7 +15,7 @@ extension TimelineGate {
         }
         self.id = timeline.id
         self.survivors = Set(records.formerControllers.values.compactMap(\.survivor))
-        self.members = Set(state.voters.voters.map(\.name) + joining)
+        self.members = Set(state.voters.voters.map(\.name) + joining).union(state.retired)
         for name in self.members { self.successors[name] = records[Timeline.successorKey(name)].flatMap { WireID(bytes: $0) } }
     }
 }

@@ -82,7 +82,7 @@ struct ControllerFiles {
             throw SetupError(.temporary, "a server still uses \(directory); stop it, then repeat this command")
         }
         let names: [String] = try FileCollector.names(in: directory).filter {
-            ![StateLock.fileName, "lost+found"].contains($0) && !$0.hasSuffix(RestoreJournal.savedSuffix)
+            ![StateLock.fileName, "lost+found"].contains($0) && !$0.contains(RestoreJournal.savedSuffix)
         }
         for name in names.sorted() { self.displace("\(directory)/\(name)") }
         self.consequences.append(
@@ -92,6 +92,8 @@ struct ControllerFiles {
     private mutating func displace(_ path: String) {
         let saved: String = RestoreJournal.savedPath(of: path)
         self.displaced.append(path)
+        // What an earlier restore has set aside may be the only copy of the latest state.
+        if SystemFiles().exists(saved) { self.steps.append(.save(saved)) }
         self.steps.append(.task("save \(path) as \(saved)") { try Self.move(path, to: saved) })
     }
 

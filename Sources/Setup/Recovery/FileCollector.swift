@@ -115,7 +115,8 @@ struct FileCollector {
         switch directory {
         case self.stateDirectory:
             let names: [String] = [StateLock.fileName, InstallationID.fileName, BootstrapPermit.fileName, RestoreMarker.fileName]
-            return names.contains(name) || name.hasPrefix("cluster.state") || name.hasSuffix(RestoreJournal.savedSuffix)
+            return names.contains(name) || name.hasPrefix("cluster.state") || name.hasSuffix(".saved")
+                || name.contains(RestoreJournal.savedSuffix)
         case self.existing.machine.configurationDirectory:
             return name == "server.joining" || "\(directory)/\(name)" == self.existing.machine.restoreJournal
         default: return false

@@ -17,7 +17,7 @@ struct RestoreJournal: Codable, Sendable {
     /// The voter id of the restored state.
     var voter: String
     var stateDirectory: String
-    /// Whether all files are written, so that a later restore is a new one.
+    /// Whether the state is written, so that a later restore is a new one.
     var isComplete: Bool = false
     /// See `ControllerFiles`.
     var created: [String] = []
@@ -42,11 +42,18 @@ struct RestoreJournal: Codable, Sendable {
         return journal.version == 1 ? journal : nil
     }
 
-    /// Takes over what a run has written that was interrupted before it had written all files.
+    /// Takes over what a run has written that was interrupted before it had written the state.
     mutating func resume(_ earlier: RestoreJournal) {
         self.start = earlier.start
         self.displaced = Set(self.displaced).subtracting(earlier.created).union(earlier.displaced).sorted()
         self.created = Set(self.created + earlier.created).subtracting(self.displaced).sorted()
+    }
+
+    func completion(on machine: Machine) throws -> [Step] {
+        guard !self.isComplete else { return [] }
+        var complete: RestoreJournal = self
+        complete.isComplete = true
+        return [try complete.step(on: machine)]
     }
 
     func step(on machine: Machine) throws -> Step {

@@ -42,6 +42,7 @@ package struct RestorePlan: Sendable {
         if let id = decision.local?.stored?.id, let usedOwnState = self.marker.usedOwnState(voter: id) {
             self.usesOwnState = usedOwnState
             self.steps = [Self.ownerCheck(of: self.directory)]
+            self.steps += try RestoreJournal.load(on: existing.machine)?.completion(on: existing.machine) ?? []
             return
         }
         let secrets: [String?] = [file.secret, file.text(at: existing.secretPath)?.filter { !$0.isWhitespace }]
@@ -131,13 +132,11 @@ package struct RestorePlan: Sendable {
             start: start, name: restoration.voter.name, voter: "\(restoration.voter.id)", stateDirectory: self.directory,
             created: files.created, displaced: files.displaced)
         if start != .state, let earlier = RestoreJournal.load(on: machine), !earlier.isComplete { journal.resume(earlier) }
-        var steps: [Step] = files.steps.isEmpty ? [] : [try journal.step(on: machine)] + files.steps
-        journal.isComplete = true
-        steps.append(try journal.step(on: machine))
+        var steps: [Step] = [try journal.step(on: machine)] + files.steps
         steps.append(.directory(self.directory, mode: 0o700))
         steps.append(
             .task("write the cluster's state to \(self.directory)") { try self.install(restoration, withFiles: start != .state) })
-        return steps
+        return steps + (try journal.completion(on: machine))
     }
 
     /// An earlier run may have ended just after it wrote the state, which the service then cannot read.
@@ -172,8 +171,8 @@ package struct RestorePlan: Sendable {
             try StateFile.makeDirectory(ControllerFiles.parent(of: path))
             try StateFile.write(Array(file.contents), to: path, mode: file.mode & 0o777)
         }
-        let path: String = "\(directory)/cluster.state"
-        if let old = try StateFile.read(path, as: .open, maximumSize: ClusterBackup.sizeLimit) {
+        for path in withFiles ? ["\(directory)/cluster.state"] : UndoPlan.savedFiles(in: directory) {
+            guard let old = try StateFile.read(path, as: .open, maximumSize: ClusterBackup.sizeLimit) else { continue }
             try StateFile.write(old.bytes, to: "\(path).saved", mode: 0o600)
         }
         var rng = SystemRandomNumberGenerator()

@@ -4,6 +4,7 @@ import Identity
 import Provisioning
 import Settings
 import Support
+import TunnelServer
 import TunnelWire
 
 /// Plans `gotunnelctl restore --undo`, which leaves the machine as it was before the restore, and asks neither Kubernetes nor
@@ -21,9 +22,7 @@ package struct UndoPlan: Sendable {
             throw SetupError(
                 .configuration, "there is no restore to undo on this machine; gotunnelctl leave retires a controller")
         }
-        let stored: (id: WireID, state: StoredState)? =
-            journal.isComplete
-            ? try Controller.stored(of: journal.name, in: journal.stateDirectory, mayBeRenamed: true) : nil
+        let stored: (id: WireID, state: StoredState)? = try Self.stored(after: journal)
         let isRestored: Bool = stored?.id.description == journal.voter
         let isAlone: Bool = stored?.state.voters.voters.count == 1
         // Until the restore has finished, a state from etcd still lists the lost controllers.
@@ -44,6 +43,17 @@ package struct UndoPlan: Sendable {
                 "\(journal.name) cannot be backed up before the undo; see gotunnelctl config check, then repeat this command")
         }
     }
+
+    private static func stored(after journal: RestoreJournal) throws -> (id: WireID, state: StoredState)? {
+        let found = Result { try Controller.stored(of: journal.name, in: journal.stateDirectory, mayBeRenamed: true) }
+        if journal.isComplete { return try found.get() }
+        // After an interruption, the file may be the earlier one, which can be damaged or another controller's.
+        guard case .success(let stored?) = found, stored.id.description == journal.voter else { return nil }
+        return stored
+    }
+
+    /// What a restore over a controller's own state keeps as `FILE.saved`. Without its peers, it might never hear from them again.
+    static func savedFiles(in directory: String) -> [String] { [KnownPeers.path(in: directory), "\(directory)/cluster.state"] }
 
     package var name: String { self.journal.name }
 
@@ -102,15 +112,18 @@ package struct UndoPlan: Sendable {
         let marker: Step = .remove("\(self.journal.stateDirectory)/\(RestoreMarker.fileName)")
         guard self.journal.start == .state else { return [marker, .remove(path)] }
         // Its voter id has cast no vote since, so the old state is as good as that of a server that was switched off.
-        return [marker, .task("put \(path).saved back") { try ControllerFiles.move("\(path).saved", to: path) }]
+        let returns: [Step] = Self.savedFiles(in: self.journal.stateDirectory).map { path in
+            .task("put \(path).saved back") { try ControllerFiles.move("\(path).saved", to: path) }
+        }
+        return [marker] + returns
     }
 
     private func fileSteps() throws -> [Step] {
         let directory: String = self.journal.stateDirectory
         var state: [String] = [directory]
         if self.journal.displaced.contains(where: { $0.hasPrefix(directory + "/") }) {
-            let earlier: [String] = self.journal.displaced + self.journal.displaced.map(RestoreJournal.savedPath)
-            state = try FileCollector.names(in: directory).map { "\(directory)/\($0)" }.filter { !earlier.contains($0) }
+            let names: [String] = try FileCollector.names(in: directory).filter { !$0.contains(RestoreJournal.savedSuffix) }
+            state = names.map { "\(directory)/\($0)" }.filter { !self.journal.displaced.contains($0) }
         }
         // A repeated run must not take the earlier state for the restored one.
         var undone: RestoreJournal = self.journal

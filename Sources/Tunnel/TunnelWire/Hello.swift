@@ -176,7 +176,9 @@ package struct Hello: WirePayload, Equatable {
             resume.session.write(into: &buffer)
             buffer.writeInteger(resume.received)
         }
-        if self.supportsTimelines { self.timeline?.write(into: &buffer) }
+        guard self.supportsTimelines else { return }
+        buffer.writeInteger(UInt8(self.timeline == nil ? 0 : 1))
+        self.timeline?.write(into: &buffer)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -205,7 +207,9 @@ package struct Hello: WirePayload, Equatable {
                 server: try WireID(reading: &buffer), session: try WireID(reading: &buffer),
                 received: try buffer.readWire(UInt64.self, "received count"))
         }
-        if self.supportsTimelines, buffer.readableBytes > 0 { self.timeline = try WireID(reading: &buffer) }
+        if self.supportsTimelines, try buffer.readWire(UInt8.self, "timeline flag") != 0 {
+            self.timeline = try WireID(reading: &buffer)
+        }
     }
 
     /// Whether the dialer is a server and wants a control link.

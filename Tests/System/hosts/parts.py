@@ -116,9 +116,9 @@ def _draw_parts(rng, families, without):
         rp_filter=rng.choice((0, 1, 2)), firewall=draw(Firewall), vpn=draw(VPN), overlap=overlap,
         cni=CNI.CALICO if overlap is Overlap.LAN_IS_UNUSED_POD_CIDR else draw(CNI),
         container_bridge=rng.choice(("docker0", "br-0a1b2c3d4e5f", "lxcbr0", "vmbr1", "tun-office")))
-    # With all three, the firewall drops the VPN's IPv6 replies, so the machine is offline before gotunnel comes.
-    if (parts.firewall, parts.vpn, parts.second_uplink) == (Firewall.IPV6_RPFILTER, VPN.WG_QUICK, SecondUplink.BY_SOURCE):
-        return replace(parts, second_uplink=SecondUplink.NONE)
+    # On some kernels this firewall drops that VPN's IPv6 replies, so the machine is offline before gotunnel comes.
+    if (families, parts.firewall, parts.vpn) == ((6,), Firewall.IPV6_RPFILTER, VPN.WG_QUICK):
+        return replace(parts, firewall=Firewall.STATEFUL)
     return parts
 
 

@@ -95,3 +95,23 @@ def test_a_state_without_its_configuration_outlives_a_restore(world, c1):
     c1.drop_in("unknown: key")
     c1.ctl("restore", "--undo")
     assert (c1.state / "cluster.state").read_bytes() == before
+
+    (c1.configuration.with_suffix(".d") / "test.yaml").unlink()
+    for _ in range(2):
+        world.must("c1", "restore", file)
+        shutil.rmtree(c1.configuration.parent)
+    assert before in [path.read_bytes() for path in c1.state.iterdir()]
+
+
+def test_an_undo_after_an_interrupted_restore_leaves_no_secret(world, c1):
+    file = world.directory / "backup"
+    world.must("c1", "backup", file)
+    world.lose_disk("c1")
+    # This makes the last step fail.
+    (c1.state / "server.key").mkdir(parents=True)
+    assert world.type("c1", "restore", file).returncode != 0
+    assert c1.configuration.exists()
+    (c1.state / "server.key").rmdir()
+    world.must("c1", "restore", file)
+    c1.ctl("restore", "--undo")
+    assert [path for path in c1.root.rglob("*") if path.is_file()] == []

@@ -77,6 +77,7 @@ def test_a_restore_in_place_is_undone_with_its_vote(world):
         wait_for("c1 has no leader", lambda: world["c1"].status()["leader"] is None)
         world.restore("c1", back_up(world))
     give_up(world, "c1", advised(split_of(world["c1"])["remedy"], "to keep that one"))
+    assert "203.0.113.12" in (world["c1"].state / "peers.json").read_text()
     world["c1"].start()
     assert_works(world, *SERVERS)
     assert "lost_votes" not in world["c2"].status()

@@ -59,7 +59,7 @@ def test_the_only_controller_goes_back_to_a_backup(world):
 
     world["c1"].stop()
     world.must("c1", *advised(refusal(world, "c1", file), "nothing is lost: start gotunnel-server; to go back"))
-    (undone,) = files(world["c1"]).keys() - set(world["c1"].root.glob("run/**/*"))
+    (undone,) = world["c1"].root.glob("var/lib/gotunnel/undone-*.backup")
     world.restore("c1", undone)
     assert "next" in [row["names"] for row in world["c1"].ctl("enrolment", "list")["invitations"]]
 

@@ -130,6 +130,13 @@ extension ClusterNode {
             return problem + (state.isReplaceable && state != .otherTimeline ? hint : "")
         }
         if self.holdsLeaderKey { return "this server is writing its copy of the state to etcd" }
+        if let holder = self.etcd.view?.contents?.leader, let listed = self.assignments.state.voters.voter(named: holder),
+            let known = self.context.voter(at: holder), known != listed.id
+        {
+            let replaced: String = holder == self.configuration.name ? "this one" : "the one that is linked here"
+            return
+                "another controller called \(holder) leads, as after a restore; stop that, or run gotunnelctl leave --force on \(replaced)"
+        }
         guard let holder = self.etcd.view?.contents?.leader, holder != self.configuration.name, !self.isReachable(holder) else {
             return "one is being elected in etcd"
         }

@@ -10,6 +10,9 @@ struct RemovalAdmin {
     /// How long a running machine is given to take its removal in.
     private static let departureTime: Duration = .seconds(5)
 
+    /// It is longer than an election takes with either engine.
+    private static let electionTime: Duration = .seconds(15)
+
     let shared: SharedState
     let writer: RecordWriter
     /// The clients that this server reports as missing.
@@ -19,6 +22,15 @@ struct RemovalAdmin {
         let plan: RemovalPlan = await self.plan(for: request.name)
         if let suspension = plan.view.suspension { throw AdminError(503, suspension.description) }
         var result: RemovalResult = try plan.result(for: request.role, now: .now())
+        guard
+            await self.shared.cluster.view(within: Self.electionTime, until: { $0.leadership?.leader != nil }).leadership?.leader
+                != nil
+        else {
+            throw AdminError(
+                503,
+                "a removal needs a leader; see gotunnelctl doctor, and \"Recover from a lost majority\" in cluster-maintenance.md"
+            )
+        }
         if request.dryRun ?? false { return result }
         switch result.role {
         case .worker: try await self.removeWorker(plan.name)

@@ -50,6 +50,9 @@ struct Restore: MachineCommand {
     }
 
     private func restore(_ source: SecretFile, _ report: SetupReport) async throws {
+        guard source.path == "-" || !BackupDirectory.exists(source.path) else {
+            throw SetupError(.usage, "\(source) is a directory; name one of its files, whose names end with their time")
+        }
         let before: Installation = try await options.inspect(.server)
         let backup = try ClusterBackup(parsing: source.read(limit: ClusterBackup.sizeLimit), name: "\(source)")
         let startCommand: String? = try before.startCommand()
@@ -121,7 +124,9 @@ struct Restore: MachineCommand {
         try await carryOut(plan, on: existing, report)
         report.summary.role = existing.role.machine
         report.summary.name = plan.name
-        report.summary.advice = plan.wayBack.map { "If the cluster runs on another controller, run there:\n\n  \($0)" }
+        report.summary.advice = plan.wayBack.map {
+            "If the cluster runs on another controller, wait until that reports no split, then run there:\n\n  \($0)"
+        }
         try report.finish(["The restore is undone."])
     }
 

@@ -24,7 +24,8 @@ package struct LeavePlan: Sendable {
         throw SetupError(
             .configuration,
             "\(existing.configurationPath) was not written by gotunnelctl, so leave does not remove it; "
-                + "to stop the daemon, run systemctl disable --now \(existing.machine.unit(of: existing.role))")
+                + "to stop the daemon, run systemctl disable --now \(existing.machine.unit(of: existing.role))"
+                + (existing.role == .server ? ", and to give up its cluster, move its cluster.state away" : ""))
     }
 
     /// - Parameters:
@@ -75,7 +76,8 @@ package struct LeavePlan: Sendable {
             confirmation = [
                 Self.confirm("The cluster goes on with \(others). Changes that only this side knows are lost, revocations too.")
             ]
-            advice = "To join it, run there:\n\n  gotunnelctl invite --controller --replace"
+            advice =
+                "To join it, wait until it no longer reports the split, then run there:\n\n  gotunnelctl invite --controller --replace"
             return
         }
         isLastController = status?.members == [name]

@@ -8,7 +8,7 @@ package struct TimelineGate: Equatable, Sendable {
     package var id: WireID?
     /// The installations that the operator has told to follow the restore.
     package var survivors: Set<WireID> = []
-    /// The voters and the joining controllers. A version before 0.6.0 names no timeline, and is recognised by its name.
+    /// The present, former and joining voters. A version before 0.6.0 names no timeline, and is recognised by its name.
     package var members: Set<ServerName> = []
     /// The members that have taken a former controller's name, which that one must not be admitted by.
     package var successors: [ServerName: WireID] = [:]
