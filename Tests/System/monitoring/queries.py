@@ -14,7 +14,7 @@ NEEDS_MORE = {
     "gotunnel_cluster_split",
     "gotunnel_peer_policy_differs",
 }
-"""Metrics that exist only under systemd, with a CA, while a client is missing, while the cluster is split, or while policies differ."""
+"""Metrics that exist only under systemd, with a CA, while a client is missing, during a split, or while policies differ."""
 
 
 def dashboard_queries():
