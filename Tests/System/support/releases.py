@@ -1,5 +1,6 @@
 """The released versions."""
 
+import fcntl
 import os
 import shutil
 from contextlib import contextmanager
@@ -14,6 +15,10 @@ from .processes import temporary_directory, version_of
 
 COMMITS = {"0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9", "0.5.0": "749bea89"}
 LATEST = list(COMMITS)[-1]
+
+BUILDS = ROOT / ".build-compat"
+WORKSPACE = BUILDS / "workspace"
+"""Every release is built here in turn, so that they share the compiled dependencies."""
 
 
 def is_before(version, release):
@@ -30,27 +35,37 @@ def extract_source(version, target):
     """Skips the test in a clone that lacks the release's commit."""
     if attempt("git", "-C", ROOT, "cat-file", "-e", COMMITS[version]).returncode != 0:
         pytest.skip(f"this clone lacks {COMMITS[version]}, the commit of {version}; fetch its history")
-    # Renamed at the end, so that an interrupted run does not leave half a tree for the next.
-    partial = target.with_name(f"{target.name}.partial")
-    shutil.rmtree(partial, ignore_errors=True)
-    partial.mkdir(parents=True)
-    run("bash", "-o", "pipefail", "-c", 'git archive "$0" | tar -x -C "$1"', COMMITS[version], partial, cwd=ROOT)
-    partial.rename(target)
+    target.mkdir(parents=True, exist_ok=True)
+    run("bash", "-o", "pipefail", "-c", 'git archive "$0" | tar -x -C "$1"', COMMITS[version], target, cwd=ROOT)
 
 
 def build(version):
-    """A debug build. The folder is kept, so only the first time takes long."""
-    source = ROOT / ".build-compat" / COMMITS[version]
-    if not source.exists():
-        extract_source(version, source)
-    missing = [program for program in PROGRAMS if not (source / ".build/debug" / program).exists()]
-    if is_before(version, "0.5.0"):
-        for program in missing:
-            run("swift", "build", "--package-path", source, "--disable-index-store", "--product", program, timeout=None)
-    elif missing:
-        # The release's script links the Swift runtime in, which a guest does not have.
-        run(source / "scripts/build", "--debug", *missing, timeout=None)
-    return source / ".build/debug"
+    """Returns a directory with the release's debug programs. It is kept, so only the first time takes long."""
+    programs = BUILDS / version
+    BUILDS.mkdir(exist_ok=True)
+    with (BUILDS / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not programs.exists():
+            fill_workspace(version)
+            run(WORKSPACE / "scripts/build", "--debug", *PROGRAMS, timeout=None)
+            # Renamed at the end, so that an interrupted run does not leave half of the programs for the next.
+            partial = WORKSPACE / "programs"
+            partial.mkdir()
+            for program in PROGRAMS:
+                shutil.move(WORKSPACE / ".build/debug" / program, partial)
+            assert version_of(partial) == version
+            partial.rename(programs)
+    return programs
+
+
+def fill_workspace(version):
+    """Replaces all but the build folder. The present script builds, because a change of options recompiles everything."""
+    WORKSPACE.mkdir(exist_ok=True)
+    run("rm", "-rf", *(path for path in WORKSPACE.iterdir() if path.name != ".build"))
+    extract_source(version, WORKSPACE)
+    for name in ("scripts", "packaging"):
+        shutil.rmtree(WORKSPACE / name)
+        (WORKSPACE / name).symlink_to(ROOT / name)
 
 
 def programs_of(version):
@@ -68,7 +83,7 @@ def debs_of(version):
     with temporary_directory() as directory:
         source = directory / "source"
         extract_source(version, source)
-        # For programs that were copied out of their build, the notices come from the checkouts of the present one.
+        # The programs have left their build folder, so the notices come from the checkouts of the present one.
         (source / ".build").symlink_to(ROOT / ".build")
         environment = {"GOTUNNEL_PROGRAMS": programs, "VERSION": version, "COMPRESSION": "none", "DIST": directory / "debs"}
         run(source / "scripts/make-deb", "server", "client", env=environment, timeout=600)
