@@ -10,10 +10,11 @@ import pytest
 # By itself, pytest explains failed assertions only in test modules, and not in those that they import.
 pytest.register_assert_rewrite("tunnelkit", *(package.parent.name for package in Path(__file__).parent.glob("*/__init__.py")))
 
+from labkit import packages  # noqa: E402
 from tunnelkit.admin import PROGRAMS  # noqa: E402
 
 from support import CANNOT_RUN_HERE, ROOT, logs  # noqa: E402
-from support.processes import new_world, run_script, supervised, temporary_directory  # noqa: E402
+from support.processes import new_world, supervised, temporary_directory  # noqa: E402
 
 
 def pytest_addoption(parser):
@@ -107,7 +108,7 @@ def debs(programs):
     """A directory with the packages of the server and the client."""
     with temporary_directory() as directory:
         directory.chmod(0o755)  # for apt's own user
-        run_script("scripts/make-deb", "server", "client", env={"COMPRESSION": "none", "DIST": directory})
+        packages.provide(directory)
         yield directory
 
 

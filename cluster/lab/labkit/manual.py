@@ -56,7 +56,8 @@ def _invitation(output: str) -> str:
 
 
 def _install_packages(lab: Lab) -> None:
-    directory = packages.build()
+    directory = DIRECTORY / "packages"
+    packages.provide(directory)
     for host in lab.nodes:
         expect(not shell(host, f"ls -A '{SOURCES}' 2> /dev/null || true"), f"{host} can see the checkout")
         prompt = "c1" if host in lab.controllers else "w1"

@@ -1,10 +1,11 @@
 """Packages the programs under test."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
-from .lab import DIRECTORY, SOURCES, expect
+from .lab import SOURCES, expect
 
 
 def programs_directory() -> Path:
@@ -13,11 +14,25 @@ def programs_directory() -> Path:
     return directory
 
 
-def build() -> Path:
-    """Returns the directory of the packages, which the hosts can see."""
-    target = DIRECTORY / "packages"
+def provide(target: Path) -> None:
+    """Fills a directory with the packages of the server and the client: those in $GOTUNNEL_PACKAGES, or else new ones."""
+    if given := os.environ.get("GOTUNNEL_PACKAGES"):
+        _copy(Path(given).resolve(), target)
+    else:
+        _build(target)
+
+
+def _copy(source: Path, target: Path) -> None:
+    target.mkdir(parents=True, exist_ok=True)
+    for component in ("common", "server", "client"):
+        pattern = f"gotunnel-{component}_*.deb"
+        files: list[Path] = list(source.glob(pattern))
+        expect(len(files) == 1, f"GOTUNNEL_PACKAGES: {source} must have one {pattern}, and has {len(files)}")
+        shutil.copyfile(files[0], target / files[0].name)
+
+
+def _build(target: Path) -> None:
     environment = os.environ | {"GOTUNNEL_PROGRAMS": str(programs_directory()), "COMPRESSION": "none", "DIST": str(target)}
     command = [str(SOURCES / "scripts/make-deb"), "server", "client"]
     made = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     expect(made.returncode == 0, f"scripts/make-deb failed: {made.stderr[-1500:]}")
-    return target
