@@ -1,7 +1,8 @@
-"""The workers link only to c1. Every command runs on c2, so c1 relays."""
+"""The workers can reach only c1. Every command runs on c2, so c1 relays."""
 
 import os
 import subprocess
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -33,6 +34,8 @@ def machines(debs):
         c1.ctl("init", "--advertise", ADDRESSES["c1"])
         for name in WORKERS:
             start_sshd(machines[name])
+            # Without a link, a client dials every server that it knows, so `links: 1` alone does not keep it on c1.
+            stack.enter_context(topology.cut(name, ADDRESSES["c2"]))
             machines[name].path("/etc/gotunnel/client.d").mkdir()
             machines[name].path("/etc/gotunnel/client.d/links.yaml").write_text("client: {links: 1}\n")
         machines["w1"].ctl("join", c1.ctl("invite", "w1")["invitation"], "--expose", 22)
@@ -53,11 +56,14 @@ def relayed(machines):
 
 
 def reset_link(worker):
-    """Answers the next packet of the link with RST, and waits until the session has resumed."""
+    """Answers the link and its first redials with RST, and waits until the session has resumed."""
     resumes = worker.ctl("status")["sessions"]["resumes"]
-    port = worker.run("ss", "-Htn", "state", "established", "dport = 17000").split()[2].rpartition(":")[2]
     worker.run("nft", f"""add table ip test; add chain ip test out {{ type filter hook output priority 0; }}
-        add rule ip test out tcp sport {port} tcp dport 17000 reject with tcp reset""")
+        add rule ip test out ip daddr {ADDRESSES["c1"]} tcp dport 17000 reject with tcp reset""")
+    wait_for("the link is down", lambda: not worker.run("ss", "-Htn", "state", "established", "dst", ADDRESSES["c1"]))
+    # That is long enough for the client to try c2, which it would otherwise do only on a busy machine.
+    time.sleep(0.5)
+    worker.run("nft", "delete table ip test")
     wait_for("the session has resumed", lambda: worker.ctl("status")["sessions"]["resumes"] > resumes)
 
 
