@@ -19,6 +19,8 @@ LATEST = list(COMMITS)[-1]
 BUILDS = ROOT / ".build-compat"
 WORKSPACE = BUILDS / "workspace"
 """Every release is built here in turn, so that they share the compiled dependencies."""
+PATCHES = Path(__file__).with_name("release_patches")
+"""Each only respells expressions of a release that Swift 6.2 cannot type-check."""
 
 
 def is_before(version, release):
@@ -63,8 +65,10 @@ def fill_workspace(version):
     WORKSPACE.mkdir(exist_ok=True)
     run("rm", "-rf", *(path for path in WORKSPACE.iterdir() if path.name != ".build"))
     extract_source(version, WORKSPACE)
+    if (patch := PATCHES / f"{version}.patch").exists():
+        run("patch", "--strip=1", "--input", patch, cwd=WORKSPACE)
     for name in ("scripts", "packaging"):
-        shutil.rmtree(WORKSPACE / name)
+        run("rm", "-rf", WORKSPACE / name)
         (WORKSPACE / name).symlink_to(ROOT / name)
 
 
