@@ -5,11 +5,12 @@ import secrets
 import socket
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from . import commands
 from .commands import TIMEOUT
-from .namespaces import network_namespace
+from .namespaces import end_with_namespaces, network_namespace
 from .traffic import Transfer, echo
 
 SSH_PORT, PORT, ETCD_PORT, KUBELET_PORT = 22, 53, 2379, 10250
@@ -49,19 +50,36 @@ def serve(place: str, port: int) -> None:
     def accept() -> None:
         while True:
             connection, caller = listener.accept()
+            sockets.append(connection)
             threading.Thread(target=echo, args=(connection, banner(caller[0])), daemon=True).start()
 
     def answer() -> None:
-        while True:
-            caller = datagrams.recvfrom(65_536)[1]
+        while caller := datagrams.recvfrom(65_536)[1]:
             datagrams.sendto(banner(caller[0]), caller)
+
+    def until_stopped(loop: Callable[[], None]) -> None:
+        try:
+            loop()
+        except OSError:
+            if not stopped.is_set():
+                raise
+
+    def stop() -> None:
+        stopped.set()
+        for each in sockets:
+            # Only a shutdown wakes a thread that waits on the socket. It does so even where it reports an error.
+            with each, suppress(OSError):
+                each.shutdown(socket.SHUT_RDWR)
 
     with network_namespace(place):
         listener = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
         datagrams = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
     datagrams.bind(("::", port))
+    sockets: list[socket.socket] = [listener, datagrams]
+    stopped = threading.Event()
+    end_with_namespaces(stop)
     for loop in (accept, answer):
-        threading.Thread(target=loop, daemon=True).start()
+        threading.Thread(target=until_stopped, args=(loop,), daemon=True).start()
 
 
 def connect(place: str | Path, host: str, port: int = PORT, kind: int = socket.SOCK_STREAM,

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from .namespaces import end_with_namespaces
 from .network import LOOPBACK
 
 Object = dict[str, Any]
@@ -106,6 +107,7 @@ class FakeAPI:
         self._continued: dict[str, tuple[int, list[Object]]] = {}
         self._watches: dict[socket.socket, str] = {}
         self.start()
+        end_with_namespaces(self.stop)
 
     def start(self) -> None:
         self._server = _Server(self)
@@ -117,6 +119,8 @@ class FakeAPI:
         self._server.server_close()
         for connection in self._server.connections:
             _cut(connection)
+        for path in self._objects:
+            self.end_watches(path)
 
     def put(self, path: str, item: Object) -> None:
         with self._changed:

@@ -2,8 +2,8 @@
 
 import ctypes
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from unittest import SkipTest
 
@@ -11,6 +11,8 @@ from .commands import run
 
 _CLONE_FS, _CLONE_NEWNS, _CLONE_NEWNET = 0x200, 0x20000, 0x40000000
 _libc: ctypes.CDLL = ctypes.CDLL(None, use_errno=True)
+_cleanups: list[ExitStack] = []
+"""There is one for each open block of `private_namespaces`, the innermost last."""
 
 
 def _call(function: str, *arguments: int) -> None:
@@ -38,6 +40,12 @@ def use_private_mounts() -> None:
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
 
 
+def end_with_namespaces(stop: Callable[[], None]) -> None:
+    """Calls `stop` when the enclosing `private_namespaces` ends, if there is one. An open socket keeps its namespace alive."""
+    if _cleanups:
+        _cleanups[-1].callback(stop)
+
+
 @contextmanager
 def private_namespaces() -> Iterator[None]:
     """Private mounts, and a network with only a loopback interface."""
@@ -50,7 +58,10 @@ def private_namespaces() -> Iterator[None]:
         try:
             use_private_mounts()
             run("ip", "link", "set", "lo", "up")
-            yield
+            with ExitStack() as cleanup:
+                _cleanups.append(cleanup)
+                cleanup.callback(_cleanups.remove, cleanup)
+                yield
         finally:
             # A thread cannot change its mount namespace while it shares its root directory with threads that it has started.
             _call("unshare", _CLONE_FS)
