@@ -32,6 +32,18 @@ def test_worker_is_small(debs, common_deb, report):
     assert size <= LARGEST_WORKER_BYTES
 
 
+def test_another_version_beside_the_packages_is_reported_and_kept(programs, directory):
+    def warnings(version):
+        made = attempt(
+            ROOT / "scripts/make-deb", "client", env={"VERSION": version, "COMPRESSION": "none", "DIST": directory}, timeout=600)
+        assert made.returncode == 0, made.stderr
+        return made.stderr
+
+    assert "other versions" not in warnings("0.6.9")
+    assert "Copy only *_0.6.10_*.deb" in warnings("0.6.10")
+    assert len(list(directory.glob("gotunnel-client_*.deb"))) == 2
+
+
 def names_in_help(directory, program, *subcommands):
     """The command and the options that its --help lists, and the same for each subcommand."""
     text = run(directory / program, *subcommands, "--help")
