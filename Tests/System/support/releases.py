@@ -44,9 +44,12 @@ def extract_source(version, target):
 def build(version):
     """Returns a directory with the release's debug programs. It is kept, so only the first time takes long."""
     programs = BUILDS / version
+    if programs.exists():
+        return programs
     BUILDS.mkdir(exist_ok=True)
     with (BUILDS / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        # Another run may have built them meanwhile.
         if not programs.exists():
             fill_workspace(version)
             run(WORKSPACE / "scripts/build", "--debug", *PROGRAMS, timeout=None)

@@ -27,7 +27,8 @@ def _copy(source: Path, target: Path) -> None:
     for component in ("common", "server", "client"):
         pattern = f"gotunnel-{component}_*.deb"
         files: list[Path] = list(source.glob(pattern))
-        expect(len(files) == 1, f"GOTUNNEL_PACKAGES: {source} must have one {pattern}, and has {len(files)}")
+        remedy: str = "keep only one" if files else "run: make packages"
+        expect(len(files) == 1, f"GOTUNNEL_PACKAGES: {source} has {len(files)} of {pattern}; {remedy}")
         shutil.copyfile(files[0], target / files[0].name)
 
 
