@@ -19,7 +19,7 @@ def summary(*jobs, timeout=60, may_skip=True):
 @pytest.fixture
 def pytest_job(directory, monkeypatch):
     (directory / "test_sample.py").write_text("import pytest\ndef test_runs(): pass\ndef test_not(): pytest.skip('no moon')\n")
-    monkeypatch.setenv("PYTHONPATH", f"{ROOT}/Tests/System:{ROOT}/scripts")
+    monkeypatch.setenv("PYTHONPATH", f"{ROOT}/Tests/System:{ROOT}/scripts:{ROOT}/cluster/lab")
     return lambda selected: Job(f"cd {directory}; /usr/bin/pytest-3 -p conftest -k {selected}")
 
 

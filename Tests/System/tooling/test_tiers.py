@@ -46,7 +46,7 @@ def test_ci_and_the_scheduled_workflow_run_every_job():
 
     (listing,) = re.findall(r"\$\((scripts/test --list .*)\)", (ROOT / ".github/workflows/scheduled.yaml").read_text())
     scheduled = [row["suite"] for row in json.loads(run(*listing.split(), cwd=ROOT))]
-    (in_ci,) = re.findall(r"(?s)\nmake test .*scripts/test (\w+)", (ROOT / ".ci/run").read_text())
+    (in_ci,) = re.findall(r"(?s) make test \|\| .*scripts/test (\w+)", (ROOT / ".ci/run").read_text())
     assert jobs(select(["short", in_ci, *scheduled])) == jobs(ALL)
 
 
