@@ -18,6 +18,8 @@ final class FakeCluster: CommandCaller {
         var stopped: Set<String> = []
         /// Commands that contain this fail.
         var failing: String?
+        /// How long a query of the status takes.
+        var statusDelay = Duration.zero
         /// An additional effect of each command.
         var onCall: (@Sendable (String, inout State) -> Void)?
     }
@@ -39,6 +41,8 @@ final class FakeCluster: CommandCaller {
 
     func call(_ words: [String], within limit: Duration) async -> CommandOutcome {
         let text = words.joined(separator: " ")
+        let delay = self.state.with { $0.statusDelay }
+        if words.contains("status"), delay > .zero { try? await Task.sleep(for: delay) }
         return self.state.with { state in
             if words.contains("--json") { return Self.answer(words, state) }
             if words.contains("--property=MainPID") { return Self.mainPID(words, state) }

@@ -174,6 +174,15 @@ struct RunningClusterRunTests {
         #expect(history.faults.map(\.victims) == [["one"], ["three"]])
     }
 
+    @Test("victims are found on hosts that respond slowly")
+    func slowHosts() async throws {
+        let fake = FakeCluster()
+        fake.state.with { $0.statusDelay = .seconds(2) }
+        let (history, _) = try await self.run(fake, Self.scenario(Self.stop(.leader)))
+        #expect(history.views.allSatisfy { $0.leader == nil }, "the hosts are not slow enough")
+        #expect(history.faults.map(\.victims) == [["one"]], "\(history.skipped)")
+    }
+
     @Test("cancellation undoes the active fault at once")
     func cancelled() async throws {
         let fake = FakeCluster()

@@ -36,6 +36,8 @@ final class ClusterMonitor: Sendable {
 
     var views: [ClusterView] { self.state.with { $0.views } }
     var latest: ClusterView? { self.state.with { $0.views.last } }
+    /// The last response of each member, however old.
+    var lastResponses: ClusterView { self.state.with { self.view(of: $0, maxAge: .infinity) } }
 
     /// Polls until the task is cancelled.
     func run() async {
@@ -84,14 +86,17 @@ final class ClusterMonitor: Sendable {
 
     private func recordView() {
         self.state.with { state in
-            // Read under the lock, so that the views are in time order.
-            let now = monotonicSeconds()
-            let oldest = now - self.interval.inSeconds * Self.maxAge
-            state.views.append(
-                ClusterView(
-                    t: now, servers: self.servers.compactMap { state.servers[$0] }.filter { $0.at >= oldest }.map(\.view),
-                    clients: self.clients.compactMap { state.clients[$0] }.filter { $0.at >= oldest }.map(\.view)))
+            // Made under the lock, so that the views are in time order.
+            state.views.append(self.view(of: state, maxAge: self.interval.inSeconds * Self.maxAge))
         }
+    }
+
+    private func view(of state: State, maxAge: Double) -> ClusterView {
+        let now: Double = monotonicSeconds()
+        let oldest: Double = now - maxAge
+        return ClusterView(
+            t: now, servers: self.servers.compactMap { state.servers[$0] }.filter { $0.at >= oldest }.map(\.view),
+            clients: self.clients.compactMap { state.clients[$0] }.filter { $0.at >= oldest }.map(\.view))
     }
 }
 

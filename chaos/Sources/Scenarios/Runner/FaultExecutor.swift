@@ -37,6 +37,8 @@ protocol FaultExecutor: Sendable {
     var candidates: TargetCandidates { get }
     /// If false, each fault waits until the previous one is undone.
     var allowsOverlap: Bool { get }
+    /// The state that `waitUntilSafe` has verified, if it verifies one.
+    var verifiedView: ClusterView? { get }
 
     /// The member that leads etcd now, if the harness runs one.
     func etcdLeader() async -> String?
@@ -47,6 +49,8 @@ protocol FaultExecutor: Sendable {
 }
 
 extension FaultExecutor {
+    var verifiedView: ClusterView? { nil }
+
     func etcdLeader() async -> String? { nil }
 }
 

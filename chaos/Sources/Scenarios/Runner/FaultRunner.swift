@@ -117,7 +117,7 @@ final class FaultRunner: Sendable {
     private func reserveVictims(_ fault: ScheduledFault) async throws -> ResolvedFault {
         var candidates = self.executor.candidates
         if fault.plan.who == .etcdLeader { candidates.etcdLeader = await self.executor.etcdLeader() }
-        let view = self.monitor.latest
+        let view: ClusterView? = self.executor.verifiedView ?? self.monitor.latest
         let selection = self.state.with { state in
             let selection = TargetResolver.resolve(
                 fault, candidates: candidates, view: view, faulted: state.faulted, roundRobin: &state.roundRobin)

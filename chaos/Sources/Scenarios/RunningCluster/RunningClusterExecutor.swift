@@ -18,6 +18,9 @@ struct RunningClusterExecutor: FaultExecutor {
             servers: self.hosts.cluster.servers.map(\.name), clients: self.hosts.cluster.clients.map(\.name), apiservers: [])
     }
 
+    /// Every member has just responded, but over a slow ssh too late for the monitor's recorded views.
+    var verifiedView: ClusterView? { self.monitor.lastResponses }
+
     func waitUntilSafe() async throws {
         let deadline = ContinuousClock.now + self.recoveryTimeout
         while let problem = await self.monitor.snapshot().healthProblems.first {
@@ -50,7 +53,7 @@ struct RunningClusterExecutor: FaultExecutor {
 
     /// The active server first.
     private func linkedServers(of name: String) -> [String] {
-        guard let client = self.monitor.latest?.clients.first(where: { $0.name == name }) else { return [] }
+        guard let client = self.verifiedView?.clients.first(where: { $0.name == name }) else { return [] }
         return client.linked.filter { $0 == client.active } + client.linked.filter { $0 != client.active }
     }
 
