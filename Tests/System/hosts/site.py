@@ -40,7 +40,6 @@ class Site:
     def __init__(self, world, situation):
         self.world = world
         self.situation = situation
-        self.kubelets = []
         self.families = BOTH if situation.is_dual_stack else (4,)
         world.host("w2", "100.99.0.2")
         world.ip(INTERNET, *(f"address add {address} dev lo" for address in (*WEBSITE.values(), OFFICE, IN_NODE_CIDR)))
@@ -77,7 +76,7 @@ class Site:
         world.start_kubernetes("c1")
         for host in self.hosts:
             with network_namespace(host.name):
-                self.kubelets.append(distribution.start_kubelet(world.directory))
+                distribution.start_kubelet(world.directory)
         self._register(self.c1, distribution.controller_node, internal_ips)
         advertised = [f"--advertise={endpoint(self.c1.uplink.machine[version], 17000)}" for version in self.c1.parts.families]
         world.machine("c1", "server").set_up("init", "--kubeconfig", world.directory / "admin.yaml", *advertised, "--yes")
@@ -94,11 +93,6 @@ class Site:
         if 4 in self.w1.parts.families:
             entries[WEBSITE[4]] = SSH_PORT
         return ", ".join(f"{{address: {address}, ports: [{port}]}}" for address, port in entries.items())
-
-    def stop_kubernetes(self):
-        """Their threads poll, which adds up over many seeds."""
-        for api in *self.world.apis, *self.kubelets:
-            api.stop()
 
     def _join(self):
         options = []

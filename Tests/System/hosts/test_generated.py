@@ -189,7 +189,6 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
     journey = Journey(site)
     with ExitStack() as stack:
         journey.log_in(stack)
-        stack.callback(site.stop_kubernetes)
         site.set_up()
         journey.assert_the_manual_names_every_change()
         site.start_kube_proxy()
