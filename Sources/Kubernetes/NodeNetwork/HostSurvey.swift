@@ -84,6 +84,7 @@ struct HostSurvey {
         // The listeners' address stands for any on the internet.
         let anywhere: Route? = try self.lookUp(self.plan.family.listenerAddress, Route.Flow())
         self.plan.hasOwnDefaultRoute = anywhere.map { $0.destination.length <= 1 } ?? false
+        self.plan.isDefaultRouteBlocked = try Route.isBlocked(self.plan.family.listenerAddress, Route.Flow())
         // An uplink that has an address of this family is only waiting for its route, which may come when no daemon runs.
         let awaitsRoute: Bool = self.plan.ownAddresses.contains {
             AddressFamily($0.address) == self.plan.family && self.plan.exits.contains($0.interface)

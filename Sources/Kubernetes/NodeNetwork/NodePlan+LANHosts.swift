@@ -13,16 +13,24 @@ extension NodePlan {
     var addressesOfNodes: [CIDR] { self.wholeRanges + self.assignment.hosts.map { CIDR($0) } }
 
     /// The parts of `lan_hosts` that this machine routes into the device or, on a controller, forwards to.
-    var carriedLANRanges: [CIDR] { self.assignment.lanHosts.flatMap(self.carriedRanges).withoutDuplicates() }
+    var carriedLANRanges: [CIDR] { self.routedLANHosts.flatMap(self.carriedRanges).withoutDuplicates() }
 
-    func carriedRanges(of entry: LANHost) -> [CIDR] {
+    var carriedLANHosts: [LANHost] { self.assignment.lanHosts.filter { !self.carriedRanges(of: $0).isEmpty } }
+
+    /// The others take only the route of last resort, so that a default route gets them back even if it comes while no daemon runs.
+    private var routedLANHosts: [LANHost] {
+        self.carriedLANHosts.filter { self.side == .server || !self.isForDefaultRoute($0.range) }
+    }
+
+    private func carriedRanges(of entry: LANHost) -> [CIDR] {
         entry.range.subtracting(self.addressesOfNodes + self.keptRanges(of: entry))
     }
 
     /// Returns what stays as it was without the setting. The ranges may be wider than the entry.
     private func keptRanges(of entry: LANHost) -> [CIDR] {
         guard self.side != .server else { return [] }
-        guard self.isRemote, self.isOnline, !self.defaultRouteLeads(to: entry.range) else { return [entry.range] }
+        guard self.isRemote, self.isOnline else { return [entry.range] }
+        if self.isForDefaultRoute(entry.range), self.hasOwnDefaultRoute || self.isDefaultRouteBlocked { return [entry.range] }
         var kept: [CIDR] = self.routesOverLANHosts + self.assignment.podRanges
         kept += self.host.ranges
         kept += self.linkAddresses.union(self.host.gateways).map { CIDR($0) }
@@ -30,9 +38,8 @@ extension NodePlan {
         return kept.count <= Self.ownRouteLimit ? kept : [entry.range]
     }
 
-    /// As for Nodes, it is taken to lead to a private address only if the links go to the controllers' network.
-    private func defaultRouteLeads(to range: CIDR) -> Bool {
-        guard self.hasOwnDefaultRoute else { return false }
+    /// As for Nodes, a default route is taken to lead to a private address only if the links go to the controllers' network.
+    private func isForDefaultRoute(_ range: CIDR) -> Bool {
         guard range.network.isPrivate else { return true }
         return self.linkAddresses.contains { link in
             link.isPrivate
@@ -43,7 +50,7 @@ extension NodePlan {
     /// They come behind the exemptions of the links' ports, so that a registry is reached at 443 although a link uses that port.
     /// No link's address is in their table.
     var lanHostRules: [RoutingRule] {
-        let entries: [LANHost] = self.assignment.lanHosts.filter { !self.carriedRanges(of: $0).isEmpty }
+        let entries: [LANHost] = self.routedLANHosts
         guard self.isRemote, !entries.isEmpty else { return [] }
         let priority: UInt32 = self.priorities.end
         let action: RoutingRule.Action = .lookUp(table: self.tables.lanHosts)
@@ -51,18 +58,23 @@ extension NodePlan {
             RoutingRule(priority: priority, action: action, source: CIDR(self.assignment.address)),
             RoutingRule(priority: priority, action: action, mark: self.mark, mask: ~Self.kubeProxyMark),
         ]
-        // The machine's own connections get the node address from the start, and so need no NAT here. UDP is left to the
-        // mark, because a reply has no source yet either, and would take these rules.
         for entry in entries {
-            rules += Self.selectors(entry.ports.map { $0.first...$0.last }).map {
-                RoutingRule(
-                    priority: priority, action: action, source: CIDR(.any), destination: entry.range, transport: .tcp,
-                    destinationPorts: $0)
-            }
+            rules += Self.selectors(entry.ports.map { $0.first...$0.last }).map { self.rule(to: entry.range, ports: $0) }
         }
-        // `rp_filter` drops the replies to pods unless the machine has some route to their source.
-        if self.needsLastResort { rules.append(RoutingRule(priority: RulePriorities.lastResort.lowerBound + 1, action: action)) }
         return rules.withoutDuplicates()
+    }
+
+    /// The machine's own connections get the node address from the start, and so need no NAT here.
+    private func rule(to range: CIDR, ports: ClosedRange<Int>) -> RoutingRule {
+        var rule = RoutingRule(
+            priority: self.priorities.end, action: .lookUp(table: self.tables.lanHosts), destination: range,
+            destinationPorts: ports)
+        // No packet has another way there, and the lookup of `rp_filter` would end before the rule of last resort.
+        if self.isDefaultRouteBlocked { return rule }
+        rule.source = CIDR(.any)
+        // UDP is left to the mark, because a reply has no source yet either, and would take this rule.
+        rule.transport = .tcp
+        return rule
     }
 
     var lanHostRows: [RouteRow] {

@@ -1,5 +1,7 @@
 import Addresses
 import Netlink
+import Settings
+import Support
 
 /// What a worker needs if it has no default route of this family. A program's connection to a Service must find some route before
 /// kube-proxy can rewrite its destination.
@@ -27,7 +29,9 @@ extension NodePlan {
             rules.append(RoutingRule(priority: first + 2, action: anywhere, source: source, isForOwnPackets: true))
         }
         if self.family == .ipv4 {
-            rules.append(RoutingRule(priority: first + 2, action: anywhere, destination: CIDR(Self.calicosGateway)))
+            // Even where a mark takes a pod's packets to `lan_hosts`, `rp_filter` wants a route to the source of the replies.
+            let forPods: [CIDR] = [CIDR(Self.calicosGateway)] + self.carriedLANHosts.map(\.range)
+            rules += forPods.withoutDuplicates().map { RoutingRule(priority: first + 2, action: anywhere, destination: $0) }
         }
         return rules
     }

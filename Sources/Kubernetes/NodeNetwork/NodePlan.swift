@@ -31,6 +31,8 @@ package struct NodePlan: Sendable {
     var blockedHosts: Set<IPAddress> = []
     /// Whether the machine's own rules lead to a default route of this family, in whichever table and for any source.
     var hasOwnDefaultRoute: Bool = true
+    /// Whether they end at a route such as `unreachable default` instead, so that no rule of last resort applies.
+    var isDefaultRouteBlocked: Bool = false
     /// False while its uplink is down. Its routes then say nothing about what it reaches by itself.
     var isOnline: Bool = true
     /// The interfaces of its default routes, in any table, and of its routes to the servers.

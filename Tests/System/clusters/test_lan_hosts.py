@@ -12,7 +12,7 @@ from tunnelkit.traffic import exchange
 
 from support.doctor import doctor
 
-from .office import INTERNAL, NAS, allow, lay_out, set_up, wait_for_answer
+from .office import INTERNAL, NAS, PUBLIC, allow, lay_out, set_up, wait_for_answer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 NFS = 2049
@@ -111,6 +111,44 @@ def test_what_a_worker_reaches_by_itself_stays(world):
     allow(world, "192.0.2.80")
     wait_for("routes says so", lambda: ways(world, "w1") == {f"192.0.2.80 port {TRANSFER_PORT}": "this machine's own route"})
     assert wait_for_answer("w1", "192.0.2.80", "web") == "198.51.100.11"
+
+
+@pytest.mark.parametrize("kind", ["unreachable", "blackhole"])
+def test_pods_get_their_replies_on_a_worker_that_blocks_the_default_route(world, kind):
+    def rules():
+        return sorted(line for line in run("w1", "ip rule").splitlines() if NAS in line)
+
+    lay_out(world, "c1")
+    set_up(world, "c1")
+    allow(world)
+    wait_for_answer("pod", NAS, "nas")
+    usual = rules()
+    run("w1", f"ip route add {PUBLIC['c1']} via 192.168.1.1", f"ip route replace {kind} default")
+    for place in "w1", "pod":
+        wait_for_answer(place, NAS, "nas")
+    assert ask("pod", NAS, TRANSFER_PORT, socket.SOCK_DGRAM) == f"nas {INTERNAL['c1']}"
+    run("router", f"ip route add {NAS} via 192.168.1.11")
+    assert ask("router", NAS, TRANSFER_PORT, timeout=1) == "TimeoutError", "a worker's neighbour reaches it"
+
+    run("w1", "ip route replace default via 192.168.1.1")
+    wait_for("the rules are as before", lambda: rules() == usual)
+
+
+def test_a_public_host_is_carried_only_while_the_worker_has_no_default_route(world):
+    web = "192.0.2.80"
+    lay_out(world, "c1")
+    world.host("web", web)
+    set_up(world, "c1")
+    run("w1", f"ip route add {PUBLIC['c1']} via 192.168.1.1", "ip route delete default")
+    allow(world, web)
+    for place in "w1", "pod":
+        assert wait_for_answer(place, web, "web") == PUBLIC["c1"]
+        assert ask(place, web, TRANSFER_PORT, socket.SOCK_DGRAM) == f"web {PUBLIC['c1']}"
+    wait_for("routes says so", lambda: ways(world, "w1") == {f"{web} port {TRANSFER_PORT}": "gateway c1"})
+
+    world.children.kill("w1")
+    run("w1", "ip route add default via 192.168.1.1")
+    assert ask("w1", web, TRANSFER_PORT) == "web 198.51.100.11"
 
 
 def test_the_gateway_stays_through_a_pause_and_an_upgrade_and_is_replaced_when_it_is_lost(world):

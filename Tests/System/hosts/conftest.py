@@ -1,7 +1,7 @@
 import os
 
 # Between them, these have every part on the worker. test_generated.py checks that.
-FAST_SEEDS = (11, 46, 56, 129, 135, 141, 150, 178)
+FAST_SEEDS = (11, 46, 56, 87, 129, 135, 141, 150, 178)
 
 
 def pytest_generate_tests(metafunc):
