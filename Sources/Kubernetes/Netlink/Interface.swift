@@ -7,6 +7,7 @@ package struct Interface: Sendable {
     /// An index into the IPv4 settings of an interface, from <linux/ip.h>.
     package enum Sysctl: Int, Sendable {
         case reversePathFilter = 8
+        case sourceValidMark = 24
         case ignoreRoutesWithLinkDown = 29
     }
 

@@ -25,7 +25,11 @@ package struct NodeKernel: Sendable {
 
     static func enforce(_ plan: NodePlan, on interface: Interface, addresses: [IPAddress]) throws(KernelError) {
         // Replies can come by another path than their requests. Without a fallback, packets must not leak to the default route.
-        try interface.bringUp(with: [.reversePathFilter: 2, .ignoreRoutesWithLinkDown: plan.fallback == nil ? 0 : 1])
+        try interface.bringUp(with: [
+            .reversePathFilter: 2,
+            .ignoreRoutesWithLinkDown: plan.fallback == nil ? 0 : 1,
+            .sourceValidMark: plan.marksLANReplies ? 1 : 0,
+        ])
         try Self.route(plan, through: interface, addresses: addresses)
     }
 

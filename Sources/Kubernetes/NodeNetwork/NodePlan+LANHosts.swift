@@ -12,15 +12,21 @@ extension NodePlan {
     /// A Node has a filter of its own, even if it lies in a listed range.
     var addressesOfNodes: [CIDR] { self.wholeRanges + self.assignment.hosts.map { CIDR($0) } }
 
-    /// The parts of `lan_hosts` that this machine routes into the device or, on a controller, forwards to.
-    var carriedLANRanges: [CIDR] { self.routedLANHosts.flatMap(self.carriedRanges).withoutDuplicates() }
-
+    /// The entries of which some part goes through the tunnel.
     var carriedLANHosts: [LANHost] { self.assignment.lanHosts.filter { !self.carriedRanges(of: $0).isEmpty } }
 
-    /// The others take only the route of last resort, so that a default route gets them back even if it comes while no daemon runs.
+    /// The carried entries that get routes of their own. One to which a default route would lead takes only the route of last
+    /// resort, so the machine gets it back even if that default route comes while no daemon runs.
     private var routedLANHosts: [LANHost] {
         self.carriedLANHosts.filter { self.side == .server || !self.isForDefaultRoute($0.range) }
     }
+
+    /// The parts of those entries that this machine routes into the device or, on a controller, forwards to.
+    var routedLANRanges: [CIDR] { self.routedLANHosts.flatMap(self.carriedRanges).withoutDuplicates() }
+
+    /// `rp_filter` drops a reply to a pod unless it finds a route to the source. Behind `unreachable default` it finds one only by
+    /// the reply's mark. A rule without a mark would also take connections that come in from a listed address.
+    var marksLANReplies: Bool { self.isDefaultRouteBlocked && !self.routedLANHosts.isEmpty }
 
     private func carriedRanges(of entry: LANHost) -> [CIDR] {
         entry.range.subtracting(self.addressesOfNodes + self.keptRanges(of: entry))
@@ -58,23 +64,16 @@ extension NodePlan {
             RoutingRule(priority: priority, action: action, source: CIDR(self.assignment.address)),
             RoutingRule(priority: priority, action: action, mark: self.mark, mask: ~Self.kubeProxyMark),
         ]
+        // The machine's own connections get the node address from the start, and so need no NAT here. UDP is left to the
+        // mark, because a reply has no source yet either, and would take these rules.
         for entry in entries {
-            rules += Self.selectors(entry.ports.map { $0.first...$0.last }).map { self.rule(to: entry.range, ports: $0) }
+            rules += Self.selectors(entry.ports.map { $0.first...$0.last }).map {
+                RoutingRule(
+                    priority: priority, action: action, source: CIDR(.any), destination: entry.range, transport: .tcp,
+                    destinationPorts: $0)
+            }
         }
         return rules.withoutDuplicates()
-    }
-
-    /// The machine's own connections get the node address from the start, and so need no NAT here.
-    private func rule(to range: CIDR, ports: ClosedRange<Int>) -> RoutingRule {
-        var rule = RoutingRule(
-            priority: self.priorities.end, action: .lookUp(table: self.tables.lanHosts), destination: range,
-            destinationPorts: ports)
-        // No packet has another way there, and the lookup of `rp_filter` would end before the rule of last resort.
-        if self.isDefaultRouteBlocked { return rule }
-        rule.source = CIDR(.any)
-        // UDP is left to the mark, because a reply has no source yet either, and would take this rule.
-        rule.transport = .tcp
-        return rule
     }
 
     var lanHostRows: [RouteRow] {

@@ -56,7 +56,7 @@ extension NodePlan {
             all += fallbacks
         }
         if self.needsLastResort { all += routes(to: [self.family.everything], in: self.tables.lastResort) }
-        if self.isRemote { all += routes(to: self.carriedLANRanges, in: self.tables.lanHosts) }
+        if self.isRemote { all += routes(to: self.routedLANRanges, in: self.tables.lanHosts) }
         // IPv6 learns a path MTU for one route only, and a socket may look its route up before it has a source, and after.
         let tunnelled: [IPAddress] = self.tunnelledHosts
         let excluded = Set(self.family == .ipv6 ? tunnelled : [])

@@ -5,8 +5,8 @@ import Settings
 /// The rules for `lan_hosts`.
 extension NodeRules {
     struct LANSets {
-        /// It has every address that is carried.
-        let carried: Ruleset.NamedSet
+        /// It has the plan's `routedLANRanges`.
+        let routed: Ruleset.NamedSet
         /// Each entry has a set, carried or not.
         private(set) var entries: [Ruleset.NamedSet] = []
         /// Each of these matches an entry's address and one of its ports.
@@ -15,7 +15,7 @@ extension NodeRules {
         /// Returns nil without the setting.
         init?(_ plan: NodePlan) {
             guard !plan.assignment.lanHosts.isEmpty, !plan.isOrdinaryNode else { return nil }
-            self.carried = .init("lan_hosts", .ipv4, ranges: plan.carriedLANRanges)
+            self.routed = .init("lan_hosts", .ipv4, ranges: plan.routedLANRanges)
             for (index, entry) in plan.assignment.lanHosts.enumerated() {
                 let set = Ruleset.NamedSet("lan_host_\(index)", .ipv4, ranges: entry.range.subtracting(plan.addressesOfNodes))
                 let destination: Ruleset.Rule = [.destination(in: set)]
@@ -36,7 +36,7 @@ extension NodeRules {
         // Every packet is checked, so that a port that is taken off the list closes at once.
         let errors: Ruleset.Rule = [.transport(.icmp), .established, .accept]
         self.add(.init("lan_ports", self.admittedLANHosts + [errors, [.goto("refuse")]]))
-        let arriving: Ruleset.Rule = [.inputInterface(self.device), .destination(in: lan.carried), .goto("lan_ports")]
+        let arriving: Ruleset.Rule = [.inputInterface(self.device), .destination(in: lan.routed), .goto("lan_ports")]
         self.add(.init("to_lan", .filter, .prerouting, priority: -160, [arriving]))
 
         // The hosts have no route to the workers. Linux keeps a source port below 1024 in that range, as NFS demands.
@@ -48,7 +48,22 @@ extension NodeRules {
     mutating func steerLANHosts(by enter: Statement) -> [Ruleset.Rule] {
         guard let lan else { return [] }
         self.add(.init("lan_ports", lan.listed.map { $0 + [enter] }))
-        return [[.destination(in: lan.carried), .goto("lan_ports")]]
+        return [[.destination(in: lan.routed), .goto("lan_ports")]]
+    }
+
+    /// Returns the rules that mark the hosts' replies to pods, where the plan needs that.
+    func markLANReplies(by mark: Statement) -> [Ruleset.Rule] {
+        guard let lan, self.plan.marksLANReplies else { return [] }
+        return [[.inputInterface(self.device), .source(in: lan.routed), .established, mark]]
+    }
+
+    /// A pod's connection that has lost the default route must wait for it. Through a controller, the host would reset it.
+    mutating func addLANDetourGuard() {
+        guard let lan, self.plan.needsLastResort else { return }
+        let beganInDevice: Ruleset.Rule = [.answeredAt(self.families[0].own, isReply: false), .return]
+        let detour: Ruleset.Rule = [.outputInterface(self.device), .transport(.tcp), .established]
+        let drops: [Ruleset.Rule] = lan.entries.map { detour + [.destination(in: $0), .drop] }
+        self.add(.init("lan_detours", .filter, .forward, priority: 0, [beganInDevice] + drops))
     }
 
     /// A connection from the node address must not go on unencrypted when its route is taken away.

@@ -34,7 +34,7 @@ extension NodeRules {
         known += [[.transport(.tcp), .tcpAcknowledgement, .return], [.unanswered, .goto("new_to_hosts")]]
         self.add(.init("into_device", [[.mergeMark(self.plan.mark, keeping: NodePlan.kubeProxyMark)]]))
         let lanHosts: [Ruleset.Rule] = self.steerLANHosts(by: enter)
-        if let lan { entry.append([.destination(in: lan.carried), .goto("to_hosts")]) }
+        if let lan { entry.append([.destination(in: lan.routed), .goto("to_hosts")]) }
         self.add(.init("admitted", lanHosts + new.map { $0 + [enter] }))
         // A neighbour that routes through this machine keeps its path, because it may use only Services.
         var origins: [Ruleset.Rule] = [[.destinationNAT, .goto("admitted")]]
@@ -42,7 +42,7 @@ extension NodeRules {
         self.add(.init("new_to_hosts", origins + [[.goto("admitted")]]))
         self.add(.init("to_hosts", known))
         self.add(.init("output", .route, .output, priority: -95, [[self.isLink, .return]] + entry))
-        self.add(.init("from_pods", .filter, .prerouting, priority: -95, entry))
+        self.add(.init("from_pods", .filter, .prerouting, priority: -95, entry + self.markLANReplies(by: enter)))
     }
 
     /// firewalld's `IPv6_rpfilter` asks the routing rules for the way back, at priority 10. By then NAT may have replaced the node
@@ -66,7 +66,7 @@ extension NodeRules {
         self.add(.init("forward", .filter, .forward, priority: 0, rules))
     }
 
-    /// Of what takes the route of last resort, all but Nodes and Services fail at once, as they did without that route.
+    /// Of what takes the route of last resort, all but Nodes, Services and `lan_hosts` fail at once, as they did without it.
     mutating func addLastResortGuard() {
         let entering: [Ruleset.Rule] = self.families.map(\.plan).filter(\.needsLastResort).map {
             [.outputInterface(self.device), .family($0.family)]

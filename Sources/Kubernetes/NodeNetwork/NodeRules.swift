@@ -41,7 +41,7 @@ struct NodeRules {
         self.lan = LANSets(plan)
         self.families = [plan, ipv6].compactMap { $0.map(Family.init) }
         self.ruleset.sets = self.families.flatMap { [$0.own, $0.hosts, $0.nodes, $0.pods] }
-        if let lan { self.ruleset.sets += [lan.carried] + lan.entries }
+        if let lan { self.ruleset.sets += [lan.routed] + lan.entries }
         self.addFilter()
         self.addSourceNAT()
         self.addLeakGuard()
@@ -54,6 +54,7 @@ struct NodeRules {
             self.addNeighbourGuard()
             if matchesSockets { self.addLinkRules() }
             self.addLastResortGuard()
+            self.addLANDetourGuard()
             self.addLANLeakGuard()
         }
     }

@@ -15,6 +15,7 @@ from support.doctor import doctor
 from .office import INTERNAL, NAS, PUBLIC, allow, lay_out, set_up, wait_for_answer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+WEB = "192.0.2.80"
 NFS = 2049
 LINK_PORT = 17000
 
@@ -107,48 +108,65 @@ def test_what_a_worker_reaches_by_itself_stays(world):
     wait_for_answer("w1", NAS, "twin")
     wait_for("routes says so", lambda: ways(world, "w1") == {f"{NAS} port {TRANSFER_PORT}": "this machine's own route"})
 
-    world.host("web", "192.0.2.80")
-    allow(world, "192.0.2.80")
-    wait_for("routes says so", lambda: ways(world, "w1") == {f"192.0.2.80 port {TRANSFER_PORT}": "this machine's own route"})
-    assert wait_for_answer("w1", "192.0.2.80", "web") == "198.51.100.11"
+    world.host("web", WEB)
+    allow(world, WEB)
+    wait_for("routes says so", lambda: ways(world, "w1") == {f"{WEB} port {TRANSFER_PORT}": "this machine's own route"})
+    assert wait_for_answer("w1", WEB, "web") == "198.51.100.11"
 
 
 @pytest.mark.parametrize("kind", ["unreachable", "blackhole"])
 def test_pods_get_their_replies_on_a_worker_that_blocks_the_default_route(world, kind):
-    def rules():
-        return sorted(line for line in run("w1", "ip rule").splitlines() if NAS in line)
-
     lay_out(world, "c1")
     set_up(world, "c1")
-    allow(world)
-    wait_for_answer("pod", NAS, "nas")
-    usual = rules()
     run("w1", f"ip route add {PUBLIC['c1']} via 192.168.1.1", f"ip route replace {kind} default")
+    allow(world, "10.0.0.0/16", ["1024-65535"])
     for place in "w1", "pod":
         wait_for_answer(place, NAS, "nas")
     assert ask("pod", NAS, TRANSFER_PORT, socket.SOCK_DGRAM) == f"nas {INTERNAL['c1']}"
-    run("router", f"ip route add {NAS} via 192.168.1.11")
-    assert ask("router", NAS, TRANSFER_PORT, timeout=1) == "TimeoutError", "a worker's neighbour reaches it"
+    assert_saved_ruleset_loads("w1")
 
+    # A caller in the listed range has a listed source port, and must still get its replies.
+    world.children.kill("w1")
     run("w1", "ip route replace default via 192.168.1.1")
-    wait_for("the rules are as before", lambda: rules() == usual)
+    run("router", "ip address add 10.0.7.7/32 dev lo")
+    with network_namespace("router"), socket.create_connection(("192.168.1.11", TRANSFER_PORT), 5, ("10.0.7.7", 0)) as caller:
+        assert caller.recv(100).startswith(b"w1 ")
 
 
 def test_a_public_host_is_carried_only_while_the_worker_has_no_default_route(world):
-    web = "192.0.2.80"
     lay_out(world, "c1")
-    world.host("web", web)
+    world.host("web", WEB)
     set_up(world, "c1")
     run("w1", f"ip route add {PUBLIC['c1']} via 192.168.1.1", "ip route delete default")
-    allow(world, web)
+    allow(world, WEB)
     for place in "w1", "pod":
-        assert wait_for_answer(place, web, "web") == PUBLIC["c1"]
-        assert ask(place, web, TRANSFER_PORT, socket.SOCK_DGRAM) == f"web {PUBLIC['c1']}"
-    wait_for("routes says so", lambda: ways(world, "w1") == {f"{web} port {TRANSFER_PORT}": "gateway c1"})
+        assert wait_for_answer(place, WEB, "web") == PUBLIC["c1"]
+        assert ask(place, WEB, TRANSFER_PORT, socket.SOCK_DGRAM) == f"web {PUBLIC['c1']}"
+    wait_for("routes says so", lambda: ways(world, "w1") == {f"{WEB} port {TRANSFER_PORT}": "gateway c1"})
 
     world.children.kill("w1")
     run("w1", "ip route add default via 192.168.1.1")
-    assert ask("w1", web, TRANSFER_PORT) == "web 198.51.100.11"
+    assert ask("w1", WEB, TRANSFER_PORT) == "web 198.51.100.11"
+
+
+def test_a_pods_own_connection_to_a_public_host_waits_for_the_default_route(world):
+    lay_out(world, "c1")
+    world.host("web", WEB)
+    set_up(world, "c1")
+    allow(world, WEB)
+    run("w1", "nft table ip cni { chain out { type nat hook postrouting priority 100 ; ip saddr 10.244.1.2 masquerade ; } ; }")
+    with connect("pod", WEB, TRANSFER_PORT) as connection:
+        connection.recv(100)
+        run("w1", f"ip route add {PUBLIC['c1']} via 192.168.1.1", "ip route delete default")
+        wait_for_answer("pod", WEB, "web")
+        # Linux itself drops the first masqueraded packet that takes another interface.
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for _ in range(3):
+            connection.send(b"!")
+        # By the time of this answer, a reset would have come back too.
+        assert wait_for_answer("pod", WEB, "web") == PUBLIC["c1"]
+        run("w1", "ip route add default via 192.168.1.1")
+        assert connection.recv(1) == b"!"
 
 
 def test_the_gateway_stays_through_a_pause_and_an_upgrade_and_is_replaced_when_it_is_lost(world):
