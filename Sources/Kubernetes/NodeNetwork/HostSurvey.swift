@@ -20,6 +20,7 @@ struct HostSurvey {
         try survey.readTables(of: rules)
         if plan.side != .server {
             survey.plan.rivalForLinkMark = LinkMark.rival(plan.intercept)?.priority
+            survey.plan.hasRivalForMark = rules.contains { $0.isRival(for: plan.mark, plan.tables) }
             try survey.findOwnRoutes()
             try survey.findRoutesOverLANHosts(in: survey.tables(of: rules))
         }

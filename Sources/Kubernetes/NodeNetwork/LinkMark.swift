@@ -21,12 +21,16 @@ package enum LinkMark {
         Self.rival(intercept, among: AddressFamily.all(hasIPv6: true).flatMap { (try? RoutingRule.all($0)) ?? [] })
     }
 
-    /// Another program's rule that tells this mark from none, as `fwmark 2/0xff` does on a machine with two providers.
     static func rival(_ intercept: InterceptSettings, among rules: [RoutingRule]) -> RoutingRule? {
-        rules.first { rule in
-            let wanted: UInt32 = rule.mark & rule.mask
-            let matchesLink: Bool = Self.value(intercept) & rule.mask == wanted
-            return matchesLink != (wanted == 0) && !RulePriorities.isOwn(rule, tables: NodeRouteTables(intercept).all)
-        }
+        rules.first { $0.isRival(for: Self.value(intercept), NodeRouteTables(intercept)) }
+    }
+}
+
+extension RoutingRule {
+    /// Whether it is another program's and tells the mark from none, as `fwmark 2/0xff` does on a machine with two providers.
+    func isRival(for mark: UInt32, _ tables: NodeRouteTables) -> Bool {
+        let wanted: UInt32 = self.mark & self.mask
+        let matchesMark: Bool = mark & self.mask == wanted
+        return matchesMark != (wanted == 0) && !RulePriorities.isOwn(self, tables: tables.all)
     }
 }

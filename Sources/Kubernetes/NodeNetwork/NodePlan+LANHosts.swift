@@ -15,8 +15,8 @@ extension NodePlan {
     /// The entries of which some part goes through the tunnel.
     var carriedLANHosts: [LANHost] { self.assignment.lanHosts.filter { !self.carriedRanges(of: $0).isEmpty } }
 
-    /// The carried entries that get routes of their own. One to which a default route would lead takes only the route of last
-    /// resort, so the machine gets it back even if that default route comes while no daemon runs.
+    /// The carried entries that get routes of their own. An entry to which a default route would lead takes only the route of
+    /// last resort instead. So a default route wins at once, even while no daemon runs.
     private var routedLANHosts: [LANHost] {
         self.carriedLANHosts.filter { self.side == .server || !self.isForDefaultRoute($0.range) }
     }
@@ -26,7 +26,9 @@ extension NodePlan {
 
     /// `rp_filter` drops a reply to a pod unless it finds a route to the source. Behind `unreachable default` it finds one only by
     /// the reply's mark. A rule without a mark would also take connections that come in from a listed address.
-    var marksLANReplies: Bool { self.isDefaultRouteBlocked && !self.routedLANHosts.isEmpty }
+    ///
+    /// A rival's rule would send the marked replies out by an uplink, unencrypted.
+    var marksLANReplies: Bool { self.isDefaultRouteBlocked && !self.hasRivalForMark && !self.routedLANHosts.isEmpty }
 
     private func carriedRanges(of entry: LANHost) -> [CIDR] {
         entry.range.subtracting(self.addressesOfNodes + self.keptRanges(of: entry))

@@ -43,6 +43,8 @@ package struct NodePlan: Sendable {
     var routesOverLANHosts: [CIDR] = []
     /// The priority of another program's routing rule that would take the links' mark for its own.
     var rivalForLinkMark: UInt32?
+    /// Whether there is such a rule for `mark`.
+    var hasRivalForMark: Bool = false
     /// Set while an ordinary Node has no link to a server: its device then leads only to these workers, with which it has direct
     /// links. All others are left to the fallback.
     var remainingPeers: [NodeAddress]?

@@ -57,7 +57,8 @@ extension NodeRules {
         return [[.inputInterface(self.device), .source(in: lan.routed), .established, mark]]
     }
 
-    /// A pod's connection that has lost the default route must wait for it. Through a controller, the host would reset it.
+    /// A pod's connection that has lost the default route must wait for it. In the tunnel it would get a controller's address, and
+    /// the listed host would reset it.
     mutating func addLANDetourGuard() {
         guard let lan, self.plan.needsLastResort else { return }
         let beganInDevice: Ruleset.Rule = [.answeredAt(self.families[0].own, isReply: false), .return]

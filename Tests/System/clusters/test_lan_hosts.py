@@ -6,7 +6,17 @@ import time
 
 import pytest
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import TRANSFER_PORT, ask, assert_saved_ruleset_loads, connect, kernel_state, run, serve, transfer_from
+from tunnelkit.hosts import (
+    TRANSFER_PORT,
+    ask,
+    assert_saved_ruleset_loads,
+    connect,
+    count_packets,
+    kernel_state,
+    run,
+    serve,
+    transfer_from,
+)
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.traffic import exchange
 
@@ -131,6 +141,19 @@ def test_pods_get_their_replies_on_a_worker_that_blocks_the_default_route(world,
     run("router", "ip address add 10.0.7.7/32 dev lo")
     with network_namespace("router"), socket.create_connection(("192.168.1.11", TRANSFER_PORT), 5, ("10.0.7.7", 0)) as caller:
         assert caller.recv(100).startswith(b"w1 ")
+
+
+def test_no_reply_leaves_by_an_uplink_whose_rule_matches_the_mark(world):
+    lay_out(world, "c1")
+    set_up(world, "c1")
+    run("w1", f"ip route add {PUBLIC['c1']} via 192.168.1.1", "ip route replace unreachable default",
+        "ip route add default via 192.168.1.1 table 100", "ip rule add priority 1000 fwmark 1/0xff lookup 100")
+    allow(world)
+    wait_for_answer("w1", NAS, "nas")
+    arrived, leaked = (count_packets(place, "prerouting", f"ip saddr {NAS} meta l4proto udp") for place in ("w1", "router"))
+    ask("pod", NAS, TRANSFER_PORT, socket.SOCK_DGRAM, timeout=1)
+    wait_for("the reply has come", arrived)
+    assert leaked() == 0
 
 
 def test_a_public_host_is_carried_only_while_the_worker_has_no_default_route(world):
