@@ -99,7 +99,7 @@ def test_everyone_can_read_it_and_its_url_stays(keyring, key, repository, packag
 
 
 def test_a_run_that_is_killed_at_any_step_leaves_a_valid_repository(keyring, key, repository, packages, directory):
-    """The script changes what is published only with mv, and this mv kills it instead of making the move number $STEP."""
+    """The script publishes only with mv, and this mv kills it instead of making the move number $STEP."""
     checked(keyring.make_repository(directory / "before", packages("1.0"), REPOSITORY_URL=f"file:{directory}/web%20root"))
     (directory / "mv").write_text(f"""#!/bin/sh
         echo >>{directory}/moves
