@@ -32,7 +32,7 @@ extension Integration {
         }
 
         @Test(.long) func behindABalancerOnlyTheDeathOfTheServerEndsAStream() async throws {
-            let setup = GroupSetup(client: "resume_window: [10m, 10m]", isCluster: true)
+            let setup = GroupSetup(client: "resume_window: [30s, 30s]", isCluster: true)
             try await ServerGroup.with(setup, waits: false) { group in
                 let first = try await group.deployment.insertBalancer()
                 try await Self.start(group)
@@ -54,6 +54,7 @@ extension Integration {
                     #expect(try await admin.ctl("upgrade").end == .exit(0))
                     try await streams.goOn()
                 }
+                // The client cannot tell this from a frozen server, so the stream waits for the resume window.
                 try await server.kill()
                 #expect(try await streams.finish() == [.reset])
                 try await group.whenLinked(to: group.servers.filter { $0 !== server })
