@@ -53,6 +53,8 @@ class Batch:
 
     def __init__(self, pool, watch, specs):
         self._watch, self._runs = watch, {}
+        # The pods of an earlier batch may still be terminating, and the watch reports them too.
+        self._earlier_namespaces = kubectl("get", "namespaces", "-o", "jsonpath={.items[*].metadata.name}").split()
         for spec in sorted(specs, key=_is_serial):
             earlier = list(self._runs.values()) if _is_serial(spec) else []
             self._runs[spec] = pool.submit(self._run, spec, earlier)
@@ -64,7 +66,8 @@ class Batch:
 
     def pods(self):
         """The namespace, name and Node of each one that has been scheduled."""
-        return [words for _, line in list(self._watch.received) if len(words := line.split()) == 3]
+        scheduled = [words for _, line in list(self._watch.received) if len(words := line.split()) == 3]
+        return [words for words in scheduled if words[0] not in self._earlier_namespaces]
 
     def wait_for_a_pod(self):
         return wait_for("a spec has a pod", self.pods)[0]
