@@ -35,6 +35,14 @@ import TunnelWire
         #expect(ports(second: nil)[1] == ["1-65535"], "version 0.3.0 may admit any port")
     }
 
+    @Test func announcedAddressesStayUntilAServerKnowsTheNodes() {
+        let details = NodeNetworkInfo.Details(announced: [0xCB00_710B: Self.host, Self.host: Self.second, 0x7F00_0001: Self.host])
+        let complete = NodeNetworkInfo(address: Self.first, isComplete: true, hosts: [Self.host], details: details)
+        let merged = NodeReports.merge([complete], into: nil)
+        #expect(merged?.announced == [IPAddress(ipv4: 0xCB00_710B): Self.host.ip])
+        #expect(NodeReports.merge([NodeNetworkInfo(address: Self.first)], into: merged)?.announced == merged?.announced)
+    }
+
     @Test func aServerCannotTakeTheDefaultRouteOrLoopback() {
         let ranges: [(NodeAddress, UInt8)] = [(0, 0), (0x8000_0000, 1), (0x7F00_0000, 8), (Self.first, 16), (Self.second, 200)]
         let info = NodeNetworkInfo(

@@ -49,6 +49,17 @@ import TunnelWire
         #expect(self.routes.peer.runs.isEmpty)
     }
 
+    @Test(arguments: [PacketSwitch.Decision.server("c2", orDevice: true), .worker("n1", mayRelay: false, orDevice: true)])
+    mutating func packetsWaitForAMachineThatIsBeingUpgraded(decision: PacketSwitch.Decision) {
+        for link in [self.routes.peer, self.routes.worker] {
+            link.fitness = .unlinked
+            link.isPeerRestarting = true
+        }
+        self.forward(by: decision)
+        #expect(self.device.runs.isEmpty)
+        #expect(self.routes.peer.runs + self.routes.worker.runs == [[packet()]])
+    }
+
     @Test func anotherLoopGetsPacketsInOrderAndOnlySoMany() async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let (arrivals, continuation) = AsyncStream.makeStream(of: Packet.self)

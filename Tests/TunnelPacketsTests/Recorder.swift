@@ -8,6 +8,7 @@ import TunnelWire
 final class Recorder: PacketLink, PacketSink {
     var isEnded = false
     var takesIPv6 = true
+    var isPeerRestarting = false
     var fitness = PacketPath.Fitness.ready
     var runs: [[Packet]] = []
     var flushes = 0

@@ -28,6 +28,7 @@ import TunnelWire
         self.input.addresses[.worker("gone")] = NodeAddressRecord(
             address: try Self.address("198.19.0.3"), released: Timestamp(milliseconds: 1))
         self.input.peers = ["c1": try Self.address("10.0.0.1"), "c3": try Self.address("10.0.0.3")]
+        self.input.neighbours = [try Self.address("10.0.0.1")]
         self.input.internalIP = try Self.address("10.0.0.2")
         self.input.nodes = [try Self.node("n1", "10.0.0.4")]
     }
@@ -135,6 +136,39 @@ import TunnelWire
             #expect(try self.fromWorker(to: destination) == .drop(.forbidden))
         }
         #expect(try self.fromWorker(to: "198.19.0.2") == .worker("w2", mayRelay: true))
+    }
+
+    @Test mutating func theLANStandsInOnlyForANeighbourAndNotDuringALiveUpgrade() throws {
+        self.input.ordinary = ["n1": try Self.address("10.0.0.4")]
+        #expect(try self.fromWorker(to: "10.0.0.3") == .server("c3", orDevice: false))
+        #expect(try self.fromWorker(to: "10.0.0.4") == .worker("n1", mayRelay: true, orDevice: true))
+        self.input.isUpgrading = true
+        #expect(try self.fromWorker(to: "10.0.0.1") == .server("c1", orDevice: false))
+        #expect(try self.fromWorker(to: "10.0.0.4") == .worker("n1", mayRelay: true, orDevice: false))
+    }
+
+    @Test mutating func anAnnouncedAddressLeadsToItsNodeUnlessAnotherHasIt() throws {
+        let nodes = [
+            ("c1", "10.0.0.1", "203.0.113.1"), ("n1", "10.0.0.4", "10.0.0.4"), ("w1", "198.19.0.1", "198.51.100.7"),
+            ("w2", "198.19.0.2", "203.0.113.1"), ("old", "10.9.0.1", "10.0.0.4"),
+        ]
+        self.input.nodes = try nodes.reversed().map { name, address, announced in
+            var node = try Self.node(name, address, isControlPlane: name == "c1")
+            node.flannelAddress = try Self.address(announced)
+            return node
+        }
+        let announced = try #require(NodeTable(self.input).assignment).announced
+        #expect(announced.map { "\($0) \($1)" }.sorted() == ["198.51.100.7 198.19.0.1", "203.0.113.1 10.0.0.1"])
+    }
+
+    @Test mutating func theControllersStayOnAListThatIsFull() throws {
+        self.input.nodes = (0..<5_100).map {
+            Node(name: "n\($0)", addresses: [.address(IPAddress(ipv4: 0x0900_0000 + UInt32($0)))])
+        }
+        let table = NodeTable(self.input)
+        let controllers = try ["10.0.0.1", "10.0.0.2", "10.0.0.3", "198.19.9.1", "198.19.9.2"].map(Self.address)
+        #expect(Set(table.info.hosts.map(\.ip)).isSuperset(of: controllers))
+        #expect(table.untold.ipv4 == 105)
     }
 
     @Test func fallbacksFormARingAndAnEarlierRangeStaysRouted() throws {

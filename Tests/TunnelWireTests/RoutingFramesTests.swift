@@ -30,6 +30,10 @@ import TunnelWire
                 .nodeNetwork(NodeNetworkInfo(details: .init(ipv6Hosts: [4: ipv6]))), 0xB1,
                 "00000000 02 00 0000 0000 0000 0000 0000 0000 08 0001 00000004 " + ipv6Bytes
             ),
+            (
+                .nodeNetwork(NodeNetworkInfo(details: .init(missesLANHosts: true, announced: [4: 5]))), 0xB1,
+                "00000000 02 00 0000 0000 0000 0000 0000 0000 60 0001 00000004 00000005"
+            ),
             (.routes(RouteClaims(isNode: true, destinations: ["w1"])), 0x98, "01 0001 02 7731"),
             (
                 .node(NodeInfo(apiserver: [PeerAddress(host: "a", port: 443)], podCIDRs: ["b"])), 0x99,

@@ -10,6 +10,8 @@ extension RouteRow {
         case cni
         /// The filter has refused packets for this port.
         case filter
+        /// The guard has dropped packets for this address, which would have left unencrypted.
+        case `guard`
         /// The filter opens this port, because a pod listens there.
         case hostNetworkPod
         /// The servers relay between the two workers.
@@ -42,6 +44,7 @@ extension RouteRow.Via: LosslessStringConvertible {
         case .tunnel: "tunnel"
         case .cni: "cni"
         case .filter: "filter"
+        case .guard: "guard"
         case .hostNetworkPod: "host-network pod"
         case .servers: "servers"
         case .listener: "listener"
@@ -62,7 +65,7 @@ extension RouteRow.Via: LosslessStringConvertible {
         let last = String(text.split(separator: " ").last ?? "")
         let candidates: [Self] = [
             .direct, .local, .tunnel, .cni, .filter, .hostNetworkPod, .servers, .listener, .client(last), .server(last),
-            .service(last), .node(last), .ordinaryNode(last), .dial(last), .lan, .ownRoute, .gateway(last),
+            .service(last), .node(last), .ordinaryNode(last), .dial(last), .lan, .ownRoute, .gateway(last), .guard,
         ]
         self = candidates.first { $0.description == text } ?? .unknown(text)
     }

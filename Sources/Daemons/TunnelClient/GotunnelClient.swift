@@ -118,7 +118,8 @@ package final class GotunnelClient: Service {
         self.nodeDevice = loaded.settings.kubernetes.flatMap { node in
             guard node.nodeNetwork.isEnabled else { return nil }
             return NodeDevice(
-                node.nodeNetwork, intercept: node.intercept, side: .worker(linkPorts: []),
+                node.nodeNetwork, intercept: node.intercept, side: .client(NodeInput.Links()),
+                isAfterHandoff: inherited?.handoff != nil,
                 stateDirectory: loaded.settings.stateDirectory,
                 logger: logger)
         }

@@ -95,7 +95,7 @@ final class ServerLoop {
         self.index = index
         self.shared = shared
         if let nodes = shared.routing.nodes, let device = shared.nodeDevice {
-            let routes = LoopPacketRoutes(nodes: nodes, routing: shared.routing, sessions: self.sessions, peers: peers)
+            let routes = LoopPacketRoutes(nodes: nodes, routing: shared.routing, sessions: self.sessions, relay: self.relay)
             self.packets = PacketSwitch(loop: index, routes: routes, device: device.packets)
             packets = self.packets
             self.relay.onPackets = { packets?.forward($0, from: .peer) }

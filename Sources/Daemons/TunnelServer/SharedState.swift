@@ -62,8 +62,8 @@ final class SharedState: Sendable {
         self.nodeDevice = settings.kubernetes.flatMap { kubernetes in
             guard kubernetes.nodeNetwork.isEnabled else { return nil }
             return NodeDevice(
-                kubernetes.nodeNetwork, intercept: kubernetes.intercept, side: .server, stateDirectory: settings.stateDirectory,
-                logger: logger)
+                kubernetes.nodeNetwork, intercept: kubernetes.intercept, side: .server, isAfterHandoff: inherited?.handoff != nil,
+                stateDirectory: settings.stateDirectory, logger: logger)
         }
         self.proof = proof
         self.budget = MemoryBudget(limit: settings.limits.memoryBudget)

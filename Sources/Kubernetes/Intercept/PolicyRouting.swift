@@ -45,23 +45,22 @@ package struct PolicyRouting: Sendable {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         let found = try self.destinations(of: owner)
         let wanted = Set(sets.flatMap(\.destinations))
-        var missing = wanted.subtracting(found).map { self.route(to: $0, of: owner).message(RTM_NEWROUTE) }
-        var moved: [RoutingRule] = []
-        for family in self.families {
-            let rules = try RoutingRule.all(family)
-            let rule = self.rule(family, RulePriorities(among: rules, table: self.table))
-            if !rules.contains(rule) { missing.append(rule.message(RTM_NEWRULE)) }
-            moved += rules.filter { self.isOwn($0) && $0 != rule }
-        }
-        for var message in missing {
-            message.flags = NLM_F_CREATE | NLM_F_EXCL
+        let missing: Set<CIDR> = wanted.subtracting(found)
+        for destination in missing {
+            let message = self.route(to: destination, of: owner).message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL)
             try socket.change(message, to: "set up policy routing", unless: EEXIST)
+        }
+        var lacksRule: Bool = false
+        for family in self.families {
+            let rules: [RoutingRule] = try RoutingRule.all(family)
+            let own: [RoutingRule] = rules.filter(self.isOwn)
+            if own.isEmpty { lacksRule = true }
+            try RoutingRule.replace(own, with: [self.rule(family, RulePriorities(among: rules, table: self.table))])
         }
         let stale = found.subtracting(wanted).dropFirst(owner == .apiserver ? Self.formerAddressLimit : 0)
         try Self.delete(stale.map { self.route(to: $0, of: owner).message(RTM_DELROUTE) })
-        try Self.delete(moved.map { $0.message(RTM_DELRULE) })
         if owner == .apiserver { try SourceRules.set(for: sets.flatMap(\.endpoints), table: self.table) }
-        return missing.count > moved.count
+        return lacksRule || !missing.isEmpty
     }
 
     /// Throws unless the kernel delivers intercepted packets for the address to this machine.
@@ -93,14 +92,15 @@ package struct PolicyRouting: Sendable {
             rule.mask = self.mark
             rule.isProtected = false
             let route = Route(destination: family.everything, table: self.table, isLocal: true, interface: Self.loopback)
-            try Self.delete([rule.message(RTM_DELRULE), route.message(RTM_DELROUTE)])
+            try RoutingRule.replace([rule], with: [])
+            try Self.delete([route.message(RTM_DELROUTE)])
         }
     }
 
     func remove() throws(KernelError) {
         try self.removeLegacyRouting()
         for family in self.families {
-            try Self.delete(try RoutingRule.all(family).filter(self.isOwn).map { $0.message(RTM_DELRULE) })
+            try RoutingRule.replace(try RoutingRule.all(family).filter(self.isOwn), with: [])
         }
         for owner in [Owner.apiserver, .pods] { try self.removeRoutes(of: owner) }
     }

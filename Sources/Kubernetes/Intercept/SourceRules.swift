@@ -1,6 +1,4 @@
 import Addresses
-import CNetlink
-import Glibc
 import Netlink
 
 /// While wg-quick has the default route, makes the host dial the apiserver from the address that it has without the VPN:
@@ -14,15 +12,8 @@ enum SourceRules {
         let rules = try RoutingRule.all(.ipv4)
         let priority = RulePriorities(among: rules, table: table).interception
         let hasVPN = rules.contains { $0.isInverted && $0.mask != 0 }
-        let wanted: Set<RoutingRule> = hasVPN ? Set(endpoints.compactMap { Self.rule(for: $0, priority: priority) }) : []
-        let present = Set(rules.filter(RulePriorities.isSourceRule))
-        let socket = try NetlinkSocket(NETLINK_ROUTE)
-        for rule in wanted.subtracting(present) {
-            try socket.change(rule.message(RTM_NEWRULE, flags: NLM_F_CREATE), to: "add a routing rule")
-        }
-        for rule in present.subtracting(wanted) {
-            try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
-        }
+        let wanted: [RoutingRule] = hasVPN ? endpoints.compactMap { Self.rule(for: $0, priority: priority) } : []
+        try RoutingRule.replace(rules.filter(RulePriorities.isSourceRule), with: wanted)
     }
 
     private static func rule(for endpoint: HostPort, priority: UInt32) -> RoutingRule? {

@@ -24,7 +24,7 @@ package struct HostNetworks: Sendable, Equatable {
     /// The interfaces with an IPv6 router. Its address is usually link-local, and so does not tell the interface.
     package var ipv6Uplinks: Set<UInt32> = []
     /// The families for which the main table has a default route, apart from that of the node network.
-    package var routedFamilies: Set<AddressFamily> = [.ipv4]
+    package var routedFamilies: Set<AddressFamily> = []
 
     package init(addresses: Set<Address> = [], gateways: Set<IPAddress> = []) {
         self.addresses = addresses
@@ -36,21 +36,18 @@ package struct HostNetworks: Sendable, Equatable {
             .union(self.gateways.map { CIDR($0) })
     }
 
-    package static func read() throws(KernelError) -> HostNetworks {
-        var host = HostNetworks()
-        host.routedFamilies = []
-        let headerLength = MemoryLayout<ifaddrmsg>.size
-        let request = NetlinkMessage(type: UInt16(RTM_GETADDR), header: [UInt8](repeating: 0, count: headerLength))
+    /// Much cheaper than `read`, on a machine with many routes.
+    package static func readAddresses() throws(KernelError) -> Set<Address> {
+        var addresses = Set<Address>()
+        let request = NetlinkMessage(type: UInt16(RTM_GETADDR), header: [UInt8](repeating: 0, count: Address.headerLength))
         try NetlinkSocket(NETLINK_ROUTE).dump(request) { body in
-            let attributes = NetlinkAttributes(body.dropFirst(headerLength))
-            guard let peer = attributes[IFA_ADDRESS].flatMap({ IPAddress(packed: $0) }) else { return }
-            let subnet = CIDR(around: peer, length: Int(body.dropFirst().integer(UInt8.self)))
-            let own = attributes[IFA_LOCAL].flatMap { IPAddress(packed: $0) } ?? peer
-            var address = Address(own, subnet: subnet, interface: body.dropFirst(4).integer(UInt32.self))
-            let flags = CInt(body.dropFirst(2).integer(UInt8.self))
-            address.isStable = !own.isIPv6 || flags & (IFA_F_SECONDARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE) == 0
-            host.addresses.insert(address)
+            if let address = Address(body) { addresses.insert(address) }
         }
+        return addresses
+    }
+
+    package static func read() throws(KernelError) -> HostNetworks {
+        var host = HostNetworks(addresses: try Self.readAddresses())
         let device = try Interface.named(NodeNetworkSettings.interface)?.index
         for family in [AddressFamily.ipv4, .ipv6] {
             _ = try Route.all(in: Route.mainTable, family) { route in
@@ -61,12 +58,30 @@ package struct HostNetworks: Sendable, Equatable {
         return host
     }
 
-    private mutating func add(_ route: Route, device: UInt32?) {
+    /// - Parameter route: of the main table.
+    package mutating func add(_ route: Route, device: UInt32?) {
         let gateways: [IPAddress] = Self.gateways(of: route, device: device)
         self.gateways.formUnion(gateways)
         if gateways.contains(where: \.isIPv6), let interface = route.interface { self.ipv6Uplinks.insert(interface) }
         if route.destination.length == 0, device == nil || route.interface != device {
             self.routedFamilies.insert(AddressFamily(route.destination.network))
+        }
+    }
+
+    /// Whether the networks have to be read again. A gateway that has lost its last route stays until then, because
+    /// only all routes could tell.
+    package func areChanged(by event: RoutingEvent) -> Bool {
+        switch event {
+        case .address(let address, let isAdded):
+            return address.address.isRoutable && isAdded != self.addresses.contains(address)
+        case .interface(let interface):
+            // IPv4 routes go with their interface, without a notification of their own.
+            return self.addresses.contains { $0.interface == interface.index && $0.address.isRoutable }
+        case .route(let route, let isAdded):
+            guard route.table == Route.mainTable else { return false }
+            let hasNewGateway: Bool = isAdded && !self.gateways.isSuperset(of: Self.gateways(of: route, device: nil))
+            return route.destination.length <= 1 || hasNewGateway
+        case .rule, .sysctl: return false
         }
     }
 
@@ -90,6 +105,11 @@ package struct HostNetworks: Sendable, Equatable {
         try Self.read().excluding(interface: try Interface.named(NodeNetworkSettings.interface)?.index)
     }
 
+    package static func readForeignAddresses() throws(KernelError) -> Set<Address> {
+        let device: UInt32? = try Interface.named(NodeNetworkSettings.interface)?.index
+        return try Self.readAddresses().filter { $0.interface != device }
+    }
+
     /// The name of the interface of the default route, by preference IPv4's.
     package static var defaultInterface: String? {
         let routes: [Route] = AddressFamily.all(hasIPv6: true).flatMap { family in
@@ -108,5 +128,19 @@ package struct HostNetworks: Sendable, Equatable {
     /// Asks the kernel, so it is never out of date. True if that fails.
     package static func isOwn(_ address: IPAddress) -> Bool {
         do { return try Route.lookUp(address.unmapped)?.isLocal ?? false } catch { return true }
+    }
+}
+
+extension HostNetworks.Address {
+    fileprivate static let headerLength = MemoryLayout<ifaddrmsg>.size
+
+    init?(_ body: ArraySlice<UInt8>) {
+        let attributes = NetlinkAttributes(body.dropFirst(Self.headerLength))
+        guard let peer = attributes[IFA_ADDRESS].flatMap({ IPAddress(packed: $0) }) else { return nil }
+        let subnet = CIDR(around: peer, length: Int(body.dropFirst().integer(UInt8.self)))
+        let own: IPAddress = attributes[IFA_LOCAL].flatMap { IPAddress(packed: $0) } ?? peer
+        self.init(own, subnet: subnet, interface: body.dropFirst(4).integer(UInt32.self))
+        let flags = CInt(body.dropFirst(2).integer(UInt8.self))
+        self.isStable = !own.isIPv6 || flags & (IFA_F_SECONDARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE) == 0
     }
 }

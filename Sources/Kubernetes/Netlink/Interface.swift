@@ -49,7 +49,7 @@ package struct Interface: Sendable {
         return NetlinkAttributes(answer?.body.dropFirst(4))[NETNSA_NSID].map { linked.contains($0.integer(Int32.self)) } ?? false
     }
 
-    private init(_ body: ArraySlice<UInt8>) {
+    init(_ body: ArraySlice<UInt8>) {
         let attributes = NetlinkAttributes(body.dropFirst(Self.headerLength))
         let kind = NetlinkAttributes(attributes[IFLA_LINKINFO])
         self.name = attributes[IFLA_IFNAME]?.text ?? ""

@@ -79,6 +79,16 @@ package struct NetlinkSocket: ~Copyable {
         return hasAny
     }
 
+    /// Passes on the notifications that have arrived. Returns false if there were more than the socket could hold.
+    func readNotifications(_ read: (Answer) -> Void) -> Bool {
+        if (try? self.receive(read)) != nil { return true }
+        _ = self.drain()
+        return false
+    }
+
+    /// Without `CAP_NET_ADMIN`, the size stays as it is.
+    func setReceiveBuffer(bytes: CInt) { self.set(SOL_SOCKET, SO_RCVBUFFORCE, to: bytes) }
+
     private func send(_ bytes: [UInt8]) throws(KernelError) {
         if bytes.count > 64 << 10 {
             self.set(SOL_SOCKET, SO_SNDBUF, to: CInt(bytes.count))

@@ -1,3 +1,4 @@
+import Addresses
 import CNetlink
 import Glibc
 
@@ -35,14 +36,23 @@ package enum Nftables {
     }
 
     /// The packets of each port in a set of counted ports.
-    package static func counts(of set: Ruleset.NamedSet, in table: String) throws(KernelError) -> [Int: Int] {
-        var counts: [Int: Int] = [:]
+    package static func portCounts(of set: Ruleset.NamedSet, in table: String) throws(KernelError) -> [Int: Int] {
+        try Self.counts(of: set, in: table) { Int($0.integer(UInt16.self).bigEndian) }
+    }
+
+    /// The packets of each address in a set of counted addresses.
+    package static func addressCounts(of set: Ruleset.NamedSet, in table: String) throws(KernelError) -> [IPAddress: Int] {
+        try Self.counts(of: set, in: table) { IPAddress(packed: $0) }
+    }
+
+    private static func counts<Key: Hashable>(
+        of set: Ruleset.NamedSet, in table: String, key: (ArraySlice<UInt8>) -> Key?
+    ) throws(KernelError) -> [Key: Int] {
+        var counts: [Key: Int] = [:]
         for element in try Self.elements(of: set, in: table, NetlinkSocket(NETLINK_NETFILTER)) {
-            guard let port = NetlinkAttributes(element[NFTA_SET_ELEM_KEY])[NFTA_DATA_VALUE]?.integer(UInt16.self) else {
-                continue
-            }
+            guard let key = NetlinkAttributes(element[NFTA_SET_ELEM_KEY])[NFTA_DATA_VALUE].flatMap(key) else { continue }
             let counter = NetlinkAttributes(NetlinkAttributes(element[NFTA_SET_ELEM_EXPR])[NFTA_EXPR_DATA])
-            counts[Int(port.bigEndian)] = counter[NFTA_COUNTER_PACKETS].map { Int(clamping: $0.integer(UInt64.self).bigEndian) }
+            counts[key] = counter[NFTA_COUNTER_PACKETS].map { Int(clamping: $0.integer(UInt64.self).bigEndian) }
         }
         return counts
     }

@@ -20,6 +20,8 @@ package struct Route: Hashable, Sendable {
     var isOnLink: Bool = false
     /// The interfaces of all next hops; empty unless it sends packets out. Only in a route that was read.
     package internal(set) var exits: [UInt32] = []
+    /// Whether it has the type `unreachable`, `prohibit` or `blackhole`. Only in a route that was read.
+    package internal(set) var isUnreachable: Bool = false
     /// Whether it comes from an IPv6 router advertisement. Only in a route that was read.
     package internal(set) var isAdvertised: Bool = false
 
@@ -90,6 +92,13 @@ package struct Route: Hashable, Sendable {
         return routes
     }
 
+    /// Reads the routes of all tables, of which a machine may have a million.
+    package static func forEach(_ family: AddressFamily, _ read: (Route) -> Void) throws(KernelError) {
+        try NetlinkSocket(NETLINK_ROUTE).dump(NetlinkMessage(type: UInt16(RTM_GETROUTE), header: Self.header(family))) { body in
+            if let route = Route(body, family) { read(route) }
+        }
+    }
+
     /// What else the routing rules see of a packet from this machine.
     package struct Flow: Equatable, Sendable {
         package var source: IPAddress?
@@ -140,7 +149,7 @@ package struct Route: Hashable, Sendable {
 }
 
 extension Route {
-    fileprivate init?(_ body: ArraySlice<UInt8>, _ family: AddressFamily) {
+    init?(_ body: ArraySlice<UInt8>, _ family: AddressFamily) {
         let header = Array(body.prefix(Self.headerLength))
         let attributes = NetlinkAttributes(body.dropFirst(Self.headerLength))
         guard header.count == Self.headerLength, header[0] == family.code else { return nil }
@@ -155,6 +164,7 @@ extension Route {
             isOnLink: body.dropFirst(8).integer(CInt.self) & RTNH_F_ONLINK != 0)
         self.nextHop = attributes[RTA_NH_ID]?.integer(UInt32.self)
         self.isAdvertised = header[5] == RTPROT_RA
+        self.isUnreachable = [RTN_UNREACHABLE, RTN_PROHIBIT, RTN_BLACKHOLE].contains(Int(header[7]))
         guard header[7] == RTN_UNICAST else { return }
         self.exits = paths.map { $0.dropFirst(4).integer(UInt32.self) }
         if let interface { self.exits.append(interface) }

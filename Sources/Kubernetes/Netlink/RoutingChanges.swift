@@ -13,6 +13,8 @@ package final class RoutingChanges: Sendable {
 
     /// A burst of changes is reported at most this often.
     private static let pause: Duration = .milliseconds(50)
+    /// A routing daemon changes thousands of routes at once, and an overflow means that everything is read again.
+    private static let bufferBytes: CInt = 4 << 20
 
     package init() throws(KernelError) {
         self.socket = try NetlinkSocket(
@@ -21,6 +23,22 @@ package final class RoutingChanges: Sendable {
                 RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_IFADDR,
                 RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF,
             ])
+    }
+
+    /// For a reader of `contain`.
+    package static func ofEvents() throws(KernelError) -> RoutingChanges {
+        let changes = try RoutingChanges()
+        changes.socket.setReceiveBuffer(bytes: Self.bufferBytes)
+        return changes
+    }
+
+    /// Consumes the events since the last call, and returns whether any of them matters.
+    package func contain(where matters: (RoutingEvent) -> Bool) -> Bool {
+        var isFound: Bool = false
+        let isComplete: Bool = self.socket.readNotifications { message in
+            if !isFound, let event = RoutingEvent(message) { isFound = matters(event) }
+        }
+        return isFound || !isComplete
     }
 
     /// Calls `check` after each change, and also periodically, until it is cancelled.

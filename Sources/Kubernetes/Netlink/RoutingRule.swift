@@ -56,7 +56,7 @@ package struct RoutingRule: Hashable, Sendable {
 
     private static let headerLength = MemoryLayout<fib_rule_hdr>.size
 
-    package func message(_ type: Int, flags: CInt = 0) -> NetlinkMessage {
+    func message(_ type: Int, flags: CInt = 0) -> NetlinkMessage {
         var attributes: [NetlinkAttribute] = [.init(FRA_PRIORITY, .host(self.priority))]
         var action = FR_ACT_NOP
         if case .lookUp(let table) = self.action {

@@ -64,7 +64,9 @@ extension Ruleset.NamedSet {
             case .ranges(let ranges):
                 (address, self.family.addressLength, NFT_SET_INTERVAL.rawValue, Self.intervals(of: ranges).flatMap(Self.elements))
             case .countedPorts: (port, 2, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
-            case .learnedAddresses: (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
+            case .countedAddresses, .learnedAddresses:
+                (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
+            case .translations(let map): (address, self.family.addressLength, NFT_SET_MAP.rawValue, map.map(Self.element(of:)))
             case .endpoints(let endpoints):
                 (
                     address << 6 | port, self.family.addressLength + 4, 0,
@@ -75,6 +77,9 @@ extension Ruleset.NamedSet {
             .init(NFTA_SET_NAME, .text(self.name)), .init(NFTA_SET_ID, .network(id)), .init(NFTA_SET_FLAGS, .network(flags)),
             .init(NFTA_SET_KEY_TYPE, .network(type)), .init(NFTA_SET_KEY_LEN, .network(length)),
         ]
+        if case .translations = self.elements {
+            definition += [.init(NFTA_SET_DATA_TYPE, .network(type)), .init(NFTA_SET_DATA_LEN, .network(length))]
+        }
         if self.count == nil {
             definition.append(.init(NFTA_SET_TIMEOUT, .host(Self.dynamicMilliseconds.bigEndian)))
             definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(Self.dynamicLimit))]))
@@ -107,6 +112,10 @@ extension Ruleset.NamedSet {
     private static func elements(of interval: (start: IPAddress, end: IPAddress?)) -> [NetlinkAttribute] {
         let isEnd = NetlinkAttribute(NFTA_SET_ELEM_FLAGS, .network(NFT_SET_ELEM_INTERVAL_END))
         return [Self.element(interval.start.bytes)] + (interval.end.map { [Self.element($0.bytes, [isEnd])] } ?? [])
+    }
+
+    private static func element(of entry: (key: IPAddress, value: IPAddress)) -> NetlinkAttribute {
+        Self.element(entry.key.bytes, [.init(NFTA_SET_ELEM_DATA, nesting: [.init(NFTA_DATA_VALUE, entry.value.bytes)])])
     }
 
     private static func element(_ key: [UInt8], _ more: [NetlinkAttribute] = []) -> NetlinkAttribute {

@@ -43,8 +43,12 @@ package struct Ruleset: Sendable, Equatable {
             case endpoints([HostPort])
             /// Ports with a counter each, which rules add and the kernel expires.
             case countedPorts
+            /// The same with addresses.
+            case countedAddresses
             /// Addresses that rules add and the kernel expires.
             case learnedAddresses
+            /// A map from addresses to addresses.
+            case translations([IPAddress: IPAddress])
         }
 
         package var name: String
@@ -71,6 +75,18 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .countedPorts
         }
 
+        package init(countingAddresses name: String, _ family: AddressFamily) {
+            self.name = "\(name)_\(family.keyword)"
+            self.family = family
+            self.elements = .countedAddresses
+        }
+
+        package init(_ name: String, ipv4Translations: [IPAddress: IPAddress]) {
+            self.name = name
+            self.family = .ipv4
+            self.elements = .translations(ipv4Translations)
+        }
+
         package init(learningAddresses name: String, _ family: AddressFamily) {
             self.name = "\(name)_\(family.keyword)"
             self.family = family
@@ -82,7 +98,8 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges.count
             case .endpoints(let endpoints): endpoints.count
-            case .countedPorts, .learnedAddresses: nil
+            case .translations(let map): map.count
+            case .countedPorts, .countedAddresses, .learnedAddresses: nil
             }
         }
 
@@ -92,7 +109,7 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges
             case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
-            case .countedPorts, .learnedAddresses: []
+            case .countedPorts, .countedAddresses, .learnedAddresses, .translations: []
             }
         }
     }
@@ -106,79 +123,4 @@ package struct Ruleset: Sendable, Equatable {
         self.sets = sets
         self.chains = chains
     }
-}
-
-/// A match or an action in a rule. The rule ends at the first match that fails.
-package enum Statement: Equatable, Sendable {
-    package enum Transport: UInt8, Sendable {
-        case icmp = 1
-        case ipip = 4
-        case tcp = 6
-        case udp = 17
-        case gre = 47
-        case esp = 50
-        case ah = 51
-        case icmpv6 = 58
-        case sctp = 132
-    }
-
-    case family(AddressFamily)
-    case transport(Transport)
-    /// The destination is in the set; for a set of endpoints, with its port.
-    case destination(in: Ruleset.NamedSet)
-    case source(in: Ruleset.NamedSet)
-    case destinationPort(ClosedRange<Int>)
-    /// That of the connection's first packet, before DNAT.
-    case originalDestinationPort(ClosedRange<Int>)
-    case inputInterface(String)
-    /// The name may end in `*`.
-    case outputInterface(String)
-    /// It belongs to a connection that has had a reply, or is an ICMP error about one.
-    case established
-    /// Its connection has had no reply yet.
-    case unanswered
-    /// Packets in the other direction of its connection are sent to an address in the set.
-    case answeredAt(Ruleset.NamedSet, isReply: Bool)
-    case untracked
-    /// It travels from the initiator of a connection whose destination was rewritten.
-    case destinationNAT
-    /// A TCP packet that cannot open a connection.
-    case tcpAcknowledgement
-    case mark(UInt32)
-    /// The bits of the mark that are in the mask have this value.
-    case markBits(UInt32, mask: UInt32)
-    /// The packet travels from the initiator of a connection with this conntrack mark.
-    case connectionMark(UInt32)
-    case transparentSocket
-    case socketMark(UInt32)
-    /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
-    case boundSocket
-
-    case setMark(UInt32)
-    /// The same, but the bits of `keeping` stay as they are.
-    case mergeMark(UInt32, keeping: UInt32)
-    case countDestinationPort(in: Ruleset.NamedSet)
-    case countOriginalDestinationPort(in: Ruleset.NamedSet)
-    /// Adds the destination that the connection had before DNAT.
-    case learnOriginalDestination(in: Ruleset.NamedSet)
-    case setConnectionMark(UInt32)
-    /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
-    case tproxy(AddressFamily, port: Int)
-    case masquerade
-    /// Rewrites the source to this address.
-    case sourceNAT(IPAddress)
-    /// A DNAT that changes nothing. A connection gets only one, so it keeps later rules from rewriting the destination.
-    case keepDestination(AddressFamily)
-    /// Rewrites the destination to the address of the input interface.
-    case redirect
-    /// Answers TCP with a reset, and anything else with "port unreachable".
-    case reject(Transport)
-    /// Answers with "no route".
-    case rejectAsUnrouted
-    case notrack
-    case counter
-    case accept
-    case drop
-    case `return`
-    case goto(String)
 }

@@ -13,8 +13,20 @@ extension Statement {
         case .originalDestinationPort(let ports): [.tuple(NFT_CT_PROTO_DST)] + Self.isWithin(ports)
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
+        case .otherInputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name), NFT_CMP_NEQ)]
+        case .ownPacket: [.meta(NFT_META_IIF), .equals(.host(UInt32(0)))]
+        case .outputBridge: [.meta(NFT_META_OIFKIND), .equals(Self.interfaceName("bridge"))]
+        case .nextHop(let set): Self.family(set.family).expressions + [.nextHop(set.family), .lookup(set)]
+        case .nextHopOutside(let set):
+            Self.family(set.family).expressions
+                + [.nextHop(set.family), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
+        case .ipv4Length(let limit):
+            Self.family(.ipv4).expressions
+                + [.payload(NFT_PAYLOAD_NETWORK_HEADER, offset: 2, length: 2), .equals(.port(limit), NFT_CMP_LTE)]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
+        case .notEstablished: [.conntrack(NFT_CT_STATE)] + Self.hasNone(of: .host(UInt32(0x2 | 0x4)))
+        case .confirmed: [.conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x8)))
         case .unanswered: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x8)))
         case .answeredAt(let set, let isReply):
             [
@@ -25,6 +37,7 @@ extension Statement {
         case .untracked: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x40)))
         case .destinationNAT:
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x20)))
+        case .noDestinationNAT: [.conntrack(NFT_CT_STATUS)] + Self.hasNone(of: .host(UInt32(0x20)))
         // The flags ACK and RST. A listener never accepts a segment that has either.
         case .tcpAcknowledgement: [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 13, length: 1)] + Self.hasAny(of: [0x10 | 0x04])
         case .mark(let mark): [.meta(NFT_META_MARK), .equals(.host(mark))]
@@ -40,6 +53,8 @@ extension Statement {
             [.meta(NFT_META_MARK), .bitwise(and: .host(kept), xor: .host(mark & ~kept)), .meta(NFT_META_MARK, NFTA_META_SREG)]
         case .countDestinationPort(let set): [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2), .update(set)]
         case .countOriginalDestinationPort(let set): [.tuple(NFT_CT_PROTO_DST), .update(set)]
+        case .countDestination(let set):
+            Self.family(set.family).expressions + [.address(set.family, isSource: false), .update(set)]
         case .learnOriginalDestination(let set): [.tuple(set.family.conntrackDestination), .update(set)]
         case .setConnectionMark(let mark): [.immediate(.host(mark)), .conntrack(NFT_CT_MARK, NFTA_CT_SREG)]
         case .tproxy(let family, let port):
@@ -54,6 +69,18 @@ extension Statement {
         case .sourceNAT(let address): [.immediate(address.bytes), .nat(NFT_NAT_SNAT, AddressFamily(address))]
         case .keepDestination(let family): [.address(family, isSource: false), .nat(NFT_NAT_DNAT, family)]
         case .redirect: [.expression("redir")]
+        case .translateDestination(let map):
+            Self.family(.ipv4).expressions + [
+                .address(.ipv4, isSource: false), .lookup(map, .register(NFTA_LOOKUP_DREG)),
+                .write(
+                    NFT_PAYLOAD_NETWORK_HEADER, offset: 16, length: 4,
+                    checksum: [
+                        .init(NFTA_PAYLOAD_CSUM_TYPE, .network(NFT_PAYLOAD_CSUM_INET)),
+                        .init(NFTA_PAYLOAD_CSUM_OFFSET, .network(10)),
+                        .init(NFTA_PAYLOAD_CSUM_FLAGS, .network(NFT_PAYLOAD_L4CSUM_PSEUDOHDR)),
+                    ]),
+            ]
+        case .clearUDPChecksum: [.immediate([0, 0]), .write(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 6, length: 2, checksum: [])]
         case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
         case .reject: [.reject(NFT_REJECT_ICMPX_PORT_UNREACH)]
         case .rejectAsUnrouted: [.reject(NFT_REJECT_ICMPX_NO_ROUTE)]
@@ -62,6 +89,7 @@ extension Statement {
         case .accept: [.verdict(1)]
         case .return: [.verdict(NFT_RETURN.rawValue)]
         case .goto(let chain): [.verdict(NFT_GOTO.rawValue, [.init(NFTA_VERDICT_CHAIN, .text(chain))])]
+        case .jump(let chain): [.verdict(NFT_JUMP.rawValue, [.init(NFTA_VERDICT_CHAIN, .text(chain))])]
         }
     }
 
@@ -79,6 +107,11 @@ extension Statement {
     private static func hasAny(of bits: [UInt8]) -> [NetlinkAttribute] {
         let zero = [UInt8](repeating: 0, count: bits.count)
         return [.bitwise(and: bits, xor: zero), .equals(zero, NFT_CMP_NEQ)]
+    }
+
+    private static func hasNone(of bits: [UInt8]) -> [NetlinkAttribute] {
+        let zero = [UInt8](repeating: 0, count: bits.count)
+        return [.bitwise(and: bits, xor: zero), .equals(zero)]
     }
 
     private static func lookup(in set: Ruleset.NamedSet, isSource: Bool) -> [NetlinkAttribute] {
@@ -119,8 +152,21 @@ extension NetlinkAttribute {
             .init(NFTA_REJECT_ICMP_CODE, [UInt8(code.rawValue)]))
     }
 
-    fileprivate static func lookup(_ set: Ruleset.NamedSet) -> Self {
-        .expression("lookup", .init(NFTA_LOOKUP_SET, .text(set.name)), .register(NFTA_LOOKUP_SREG))
+    fileprivate static func lookup(_ set: Ruleset.NamedSet, _ options: NetlinkAttribute...) -> Self {
+        .expression("lookup", attributes: [.init(NFTA_LOOKUP_SET, .text(set.name)), .register(NFTA_LOOKUP_SREG)] + options)
+    }
+
+    fileprivate static func nextHop(_ family: AddressFamily) -> Self {
+        .expression(
+            "rt", .init(NFTA_RT_KEY, .network(family == .ipv4 ? NFT_RT_NEXTHOP4 : NFT_RT_NEXTHOP6)), .register(NFTA_RT_DREG))
+    }
+
+    fileprivate static func write(_ base: nft_payload_bases, offset: Int, length: Int, checksum: [NetlinkAttribute]) -> Self {
+        let place: [NetlinkAttribute] = [
+            .register(NFTA_PAYLOAD_SREG), .init(NFTA_PAYLOAD_BASE, .network(base)), .init(NFTA_PAYLOAD_OFFSET, .network(offset)),
+            .init(NFTA_PAYLOAD_LEN, .network(length)),
+        ]
+        return .expression("payload", attributes: place + checksum)
     }
 
     /// Adds an element to the set, or restarts its timeout.
@@ -129,7 +175,7 @@ extension NetlinkAttribute {
             .init(NFTA_DYNSET_SET_NAME, .text(set.name)), .init(NFTA_DYNSET_OP, .network(NFT_DYNSET_OP_UPDATE)),
             .register(NFTA_DYNSET_SREG_KEY),
         ]
-        if set.elements == .countedPorts {
+        if set.elements == .countedPorts || set.elements == .countedAddresses {
             attributes.append(.init(NFTA_DYNSET_EXPR, nesting: [.init(NFTA_EXPR_NAME, .text("counter"))]))
         }
         return .expression("dynset", attributes: attributes)

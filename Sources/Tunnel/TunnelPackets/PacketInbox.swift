@@ -7,11 +7,10 @@ import TunnelWire
 package final class PacketInbox: Sendable {
     package typealias Handler = @Sendable (ArraySlice<Packet>, Delivery, _ isLast: Bool) -> Void
 
-    /// Accompanies packets to the event loop that has their worker's session.
-    package struct Delivery: Sendable {
-        var worker: String
-        var mayRelay: Bool
-        var mayUseDevice: Bool = false
+    /// Accompanies packets to the event loop that has their session.
+    package enum Delivery: Sendable {
+        case worker(String, mayRelay: Bool, mayUseDevice: Bool)
+        case server(ServerName, mayUseDevice: Bool)
     }
 
     /// Two take turns: one is filled while the event loop empties the other.

@@ -8,6 +8,8 @@ package protocol PacketLink: AnyObject {
     var isEnded: Bool { get }
     /// False if the other end runs a version before 0.5.0.
     var takesIPv6: Bool { get }
+    /// Whether the other end is in a live upgrade, and so about to return.
+    var isPeerRestarting: Bool { get }
     func path(for packet: Packet, isDirect: Bool, now: Instant) -> PacketPath
     func send(_ packets: ArraySlice<Packet>, isLast: Bool)
 }
@@ -41,6 +43,8 @@ struct LinkChoice {
 
     var isReady: Bool { self.best?.path.isReady ?? false }
     var isLinked: Bool { self.best?.path.isLinked ?? false }
+    /// Packets then wait for the link. The LAN would carry them unencrypted.
+    var isPeerRestarting: Bool { self.best?.link.isPeerRestarting ?? false }
     var link: (any PacketLink)? { self.best?.link }
 
     mutating func offer(_ link: (any PacketLink)?, isDirect: Bool) {

@@ -74,31 +74,42 @@ package final class PacketSwitch {
         case .drop(let reason): PacketMetrics.shared.dropped(reason, run.count)
         case .device: self.device.write(run)
         case .server(let name, let mayUseDevice):
-            var choice = LinkChoice(for: run[run.startIndex])
-            choice.offer(self.routes.link(toServer: name), isDirect: true)
-            if !choice.isReady, mayUseDevice { self.device.write(run) } else { choice.send(run, isLast: isLast) }
+            // A server that cannot be dialled has dialled at least the first loop.
+            let home: Int = self.routes.link(toServer: name) == nil ? 0 : self.index
+            return self.pass(run, .server(name, mayUseDevice: mayUseDevice), toLoop: home, isLast: isLast)
         case .worker(let name, let mayRelay, let mayUseDevice):
             let home: Int = Placement.loop(key: Placement.key(client: name), count: self.inboxes.count)
-            let delivery = PacketInbox.Delivery(worker: name, mayRelay: mayRelay, mayUseDevice: mayUseDevice)
-            guard home == self.index || self.inboxes.isEmpty else {
-                self.inboxes[home].post(run, delivery)
-                return home
-            }
-            self.deliver(run, delivery, isLast: isLast)
+            return self.pass(run, .worker(name, mayRelay: mayRelay, mayUseDevice: mayUseDevice), toLoop: home, isLast: isLast)
         }
         return self.index
     }
 
-    /// Sends by the worker's own session, or else through a server that has one.
+    /// Returns the event loop that handles them.
+    private func pass(_ run: ArraySlice<Packet>, _ delivery: PacketInbox.Delivery, toLoop home: Int, isLast: Bool) -> Int {
+        guard home == self.index || self.inboxes.isEmpty else {
+            self.inboxes[home].post(run, delivery)
+            return home
+        }
+        self.deliver(run, delivery, isLast: isLast)
+        return self.index
+    }
+
+    /// Sends by the machine's own session, or for a worker through a server that has one.
     package func deliver(_ run: ArraySlice<Packet>, _ delivery: PacketInbox.Delivery, isLast: Bool) {
         guard let first = run.first else { return }
         var choice = LinkChoice(for: first)
-        choice.offer(self.routes.link(toWorker: delivery.worker), isDirect: true)
-        if delivery.mayRelay, !choice.isReady {
-            for server in self.routes.carriers(of: delivery.worker) {
-                choice.offer(self.routes.link(toServer: server), isDirect: false)
+        let takesLAN: Bool
+        switch delivery {
+        case .server(let name, let mayUseDevice):
+            choice.offer(self.routes.link(toServer: name), isDirect: true)
+            takesLAN = mayUseDevice && !choice.isReady
+        case .worker(let name, let mayRelay, let mayUseDevice):
+            choice.offer(self.routes.link(toWorker: name), isDirect: true)
+            if mayRelay, !choice.isReady {
+                for server in self.routes.carriers(of: name) { choice.offer(self.routes.link(toServer: server), isDirect: false) }
             }
+            takesLAN = mayUseDevice && !choice.isLinked
         }
-        if !choice.isLinked, delivery.mayUseDevice { self.device.write(run) } else { choice.send(run, isLast: isLast) }
+        if takesLAN, !choice.isPeerRestarting { self.device.write(run) } else { choice.send(run, isLast: isLast) }
     }
 }

@@ -112,6 +112,8 @@ package enum HelloCapability {
     package static let usage: UInt64 = 32_768
     /// The sender names its timeline, if it has one, and answers ``LinkRequest/Kind/compareTimelines``.
     package static let timelines: UInt64 = 65_536
+    /// The sender, a server, also takes packets on the sessions that it has dialled itself.
+    package static let packetsBothWays: UInt64 = 131_072
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

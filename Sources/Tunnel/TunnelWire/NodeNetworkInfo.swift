@@ -45,19 +45,26 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let ipv6Hosts: [NodeAddress: IPv6Address]
         /// The server's machine forwards to these. They need version 0.6.0.
         package let lanHosts: [ForwardedRange]
+        /// The server's machine has no private route to some of those. This and the rest are new in version 0.7.0.
+        package let missesLANHosts: Bool
+        /// By another address that its overlay announces, the address by which the tunnel knows a Node.
+        package let announced: [NodeAddress: NodeAddress]
 
         private static let portLimit: Int = 256
         private static let podRangeLimit: Int = 16
         private static let usedRangeLimit: Int = 64
-        private static let ipv6HostLimit: Int = 1_000
+        package static let ipv6HostLimit: Int = 1_000
         private static let lanHostLimit: Int = 32
 
         package init(
             clusterPorts: [ClosedRange<UInt16>] = [], ownPorts: [ClosedRange<UInt16>] = [], podRanges: [Range] = [],
             isDualStack: Bool = false, opensPodPorts: Bool = false, podPorts: [ClosedRange<UInt16>] = [],
             usedRanges: [Range] = [],
-            ipv6Hosts: [NodeAddress: IPv6Address] = [:], lanHosts: [ForwardedRange] = []
+            ipv6Hosts: [NodeAddress: IPv6Address] = [:], lanHosts: [ForwardedRange] = [], missesLANHosts: Bool = false,
+            announced: [NodeAddress: NodeAddress] = [:]
         ) {
+            self.missesLANHosts = missesLANHosts
+            self.announced = announced
             self.lanHosts = Array(lanHosts.prefix(Self.lanHostLimit))
             self.clusterPorts = Array(clusterPorts.prefix(Self.portLimit))
             // The server's own filter still decides, so too wide a list is safe.
@@ -75,7 +82,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     package static let frameType = FrameType.nodeNetwork
     /// Together they fit into a frame.
     private static let rangeLimit = 4_000
-    private static let hostLimit = 5_000
+    package static let hostLimit = 5_000
     private static let ownLimit = 16
 
     /// The client's address; nil if this server carries no packets for it.
@@ -119,10 +126,13 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         buffer.writePorts(details.ownPorts)
         buffer.writeRanges(details.podRanges)
         let hasLists: Bool = !details.podPorts.isEmpty || !details.usedRanges.isEmpty
+        // These take the room that the ranges leave: 8 bytes each, against 5.
+        let announced = details.announced.sorted { $0.key < $1.key }.prefix((Self.rangeLimit - self.ranges.count) * 5 / 8)
         buffer.writeInteger(
             UInt8(
-                flags: details.isDualStack, details.opensPodPorts, hasLists, !details.ipv6Hosts.isEmpty, !details.lanHosts.isEmpty
-            ))
+                flags: details.isDualStack, details.opensPodPorts, hasLists, !details.ipv6Hosts.isEmpty,
+                !details.lanHosts.isEmpty,
+                !announced.isEmpty, details.missesLANHosts))
         if hasLists {
             buffer.writePorts(details.podPorts)
             buffer.writeRanges(details.usedRanges)
@@ -131,6 +141,10 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         if !details.lanHosts.isEmpty {
             buffer.writeRanges(details.lanHosts.map(\.range))
             for host in details.lanHosts { buffer.writePorts(host.ports) }
+        }
+        if !announced.isEmpty {
+            buffer.writeInteger(UInt16(announced.count))
+            for (address, node) in announced { buffer.writeMultipleIntegers(address.number, node.number) }
         }
     }
 
@@ -157,7 +171,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             clusterPorts: clusterPorts, ownPorts: ownPorts, podRanges: podRanges, isDualStack: bits & 1 != 0,
             opensPodPorts: bits & 2 != 0, podPorts: bits & 4 != 0 ? try buffer.readPorts() : [],
             usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [], ipv6Hosts: bits & 8 != 0 ? try buffer.readIPv6Hosts() : [:],
-            lanHosts: bits & 16 != 0 ? try buffer.readLANHosts() : [])
+            lanHosts: bits & 16 != 0 ? try buffer.readLANHosts() : [], missesLANHosts: bits & 64 != 0,
+            announced: bits & 32 != 0 ? try buffer.readAnnounced() : [:])
     }
 }
 
@@ -197,6 +212,15 @@ extension ByteBuffer {
         var hosts: [NodeNetworkInfo.ForwardedRange] = []
         for range in try self.readRanges() { hosts.append(.init(range, ports: try self.readPorts())) }
         return hosts
+    }
+
+    fileprivate mutating func readAnnounced() throws(WireError) -> [NodeAddress: NodeAddress] {
+        var announced: [NodeAddress: NodeAddress] = [:]
+        for _ in 0..<(try self.readWire(UInt16.self, "address count")) {
+            let address: NodeAddress = try self.readNodeAddress("announced address")
+            announced[address] = try self.readNodeAddress("host")
+        }
+        return announced
     }
 
     fileprivate mutating func writePorts(_ ports: [ClosedRange<UInt16>]) {

@@ -45,27 +45,6 @@ extension ServerLinks {
         if !tables.isEmpty, !self.isStopped { self.pods?.update(tables: tables, links: self.dialledAddresses) }
     }
 
-    /// Keeps the links out of the node network's device.
-    func exemptLinks(also more: [HostPort] = []) {
-        guard let device = self.packets?.device else { return }
-        var links: [HostPort] =
-            self.directory.addresses + more + self.plan.endpoints.map(\.target) + self.table.keys.map(\.target)
-        var hasOtherWay: Bool = self.settings.isDialled || self.settings.sourceAddress != nil || self.settings.interface != nil
-        if let proxy = self.dialer.proxy.url?.address {
-            links.append(proxy)
-            if proxy.address == nil { hasOtherWay = true }
-        }
-        device.set(
-            .worker(linkPorts: Set(links.map(\.port)), linkAddresses: Set(links.compactMap(\.address)), hasOtherWay: hasOtherWay))
-    }
-
-    /// Whether the device has to give up its route to the address before a link can be dialled there.
-    func isInNodeNetwork(_ address: SocketAddress) -> Bool {
-        guard let address = address.ipAddress.flatMap({ IPAddress($0) }) else { return false }
-        guard let assignment = self.packets?.device.assignment else { return false }
-        return assignment.ranges.contains { $0.contains(address) }
-    }
-
     /// The session with the server whose machine has this address in the node network.
     func path(toHost address: SocketAddress?) -> PathID? {
         guard self.packets != nil, let host = address?.ipAddress.flatMap({ IPAddress($0) })?.node else { return nil }

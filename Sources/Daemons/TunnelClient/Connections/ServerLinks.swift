@@ -80,6 +80,8 @@ final class ServerLinks {
     let moveLog = OncePer(interval: .seconds(10))
     /// The apiserver's addresses that are left to the node network. Without any server, the last ones stay.
     var pinnedApiservers: Set<HostPort> = []
+    /// The addresses of the names that a dial resolves by itself, for the node network.
+    var dialledNames: [HostPort: [HostPort]] = [:]
 
     init(
         settings: ClientSettings, dialer: LinkDialer, file: LearnedServersWriter?, opener: StreamOpener,
@@ -184,6 +186,7 @@ final class ServerLinks {
         self.plan.setServers(self.directory.serverNames, sharing: self.directory.sharedAddresses, now: self.now, using: &self.rng)
         self.forgetOldFailures()
         self.nodeInfoChanged()
+        self.resolveDialledNames()
         self.exemptLinks()
         self.runPlan()
     }
@@ -311,6 +314,8 @@ final class ServerLinks {
     func save() { self.file?.save(self.directory.learned) }
 
     func note(failure reason: String, kind: String, address: String) {
+        // The name may have moved to an address that enters the device.
+        self.resolveDialledNames()
         guard let suppressed = self.failureLog.admit(kind: kind, source: address) else { return }
         self.logger.warning(
             "cannot reach server",

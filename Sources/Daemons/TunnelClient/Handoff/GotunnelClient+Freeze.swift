@@ -19,6 +19,7 @@ extension GotunnelClient {
     }
 
     package func freeze(listeners: [HandoffListener], store: StopRequest) async throws -> Handoff {
+        await self.nodeDevice?.prepareHandoff()
         let frozenAt = BootTime.nanoseconds
         let listeners = try await listeners + self.onLoop { $0.freezeListeners() }
         await Task.pause(for: Self.acceptDelay)

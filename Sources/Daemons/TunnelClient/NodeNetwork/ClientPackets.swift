@@ -7,13 +7,11 @@ import TunnelWire
 
 /// Keeps the device and the `WorkerSwitch` in line with what the servers say. Bound to the event loop.
 final class ClientPackets {
-    /// A link that was reset, or whose server is upgraded, returns within this time. The LAN would carry those packets unencrypted.
-    private static let resumeTime: Duration = .seconds(2)
-
     let device: NodeDevice
     let workerSwitch: WorkerSwitch
     private let environment: TransportEnvironment
     private let resumeTimer = TimerQueue.Timer()
+    private var fallbackDelay: FallbackDelay
     /// The sessions whose servers know this worker's address.
     private var carriers: [SessionDriver] = []
     private var address: NodeAddress? { self.workerSwitch.address }
@@ -21,6 +19,7 @@ final class ClientPackets {
     init(_ device: NodeDevice, environment: TransportEnvironment) {
         self.device = device
         self.environment = environment
+        self.fallbackDelay = FallbackDelay(now: environment.now)
         self.workerSwitch = WorkerSwitch(device: device.packets)
         if let assignment = device.assignment { self.adopt(assignment) }
         self.workerSwitch.gateways.choice = GatewayChoice(current: device.assignment?.gateway)
@@ -56,26 +55,41 @@ final class ClientPackets {
             self.device.explainAbsence(problem, isRefused: reports.count == connections.count)
         }
         let agreeing = reports.filter { $1.address != nil && $1.address == self.address }
+        self.noteCarriers()
         self.carriers = agreeing.map(\.0)
         self.workerSwitch.carriers = agreeing.map { ($0, $1.own) }
-        self.workerSwitch.gateways.links = connections.compactMap { connection in
-            guard let info = connection.nodeNetwork, info.address == self.address, let details = info.details,
-                !details.lanHosts.isEmpty,
-                let server = connection.peer?.name, let session = connection.session
-            else { return nil }
-            return (server: server, link: session)
-        }
+        self.workerSwitch.gateways.links = self.gateways(among: connections)
         for (session, _) in reports { session.onPackets = { [weak workerSwitch] in workerSwitch?.receive($0) } }
         self.linksChanged()
     }
 
+    /// A controller at another site than `lan_hosts` would drop the packets, so it is chosen only if no other is known.
+    private func gateways(among connections: [ServerConnection]) -> [(server: String, link: any PacketLink)] {
+        let forwarding: [ServerConnection] = connections.filter { connection in
+            guard let info = connection.nodeNetwork, let details = info.details else { return false }
+            return info.address == self.address && !details.lanHosts.isEmpty
+        }
+        let near: [ServerConnection] = forwarding.filter { !($0.nodeNetwork?.details?.missesLANHosts ?? false) }
+        return (near.isEmpty ? forwarding : near).compactMap { connection in
+            guard let server = connection.peer?.name, let session = connection.session else { return nil }
+            return (server: server, link: session)
+        }
+    }
+
+    private func noteCarriers() {
+        for session in self.carriers where !session.isEnded {
+            self.fallbackDelay.note(
+                heard: self.environment.now + (.zero - session.silence), isServerRestarting: session.isPeerRestarting)
+        }
+    }
+
     /// Call when a link with a server or a worker has come or gone.
     func linksChanged() {
+        self.noteCarriers()
         var hasServerLink: Bool = self.carriers.contains(where: \.isAttached)
-        if !hasServerLink, let silence = self.carriers.map(\.silence).min(), silence < Self.resumeTime {
+        if !hasServerLink, self.environment.now < self.fallbackDelay.end {
             hasServerLink = true
-            let deadline: Instant = self.environment.now + (Self.resumeTime - silence)
-            self.environment.timers.set(self.resumeTimer, at: deadline) { [weak self] in self?.linksChanged() }
+            self.environment.timers.set(self.resumeTimer, at: self.fallbackDelay.end) { [weak self] in self?.linksChanged() }
         }
         self.device.set(hasServerLink: hasServerLink, directPeers: self.workerSwitch.directLinks.keys)
     }

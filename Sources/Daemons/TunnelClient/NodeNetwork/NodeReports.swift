@@ -37,10 +37,9 @@ enum NodeReports {
         assignment.lanHosts = Array(
             details.flatMap(\.lanHosts).compactMap(Self.lanHost).withoutDuplicates().prefix(LANHost.limit))
         assignment.gateway = current?.gateway
-        if let current {
-            let removed: [LANHost] = (current.formerLANHosts + current.lanHosts).filter { !assignment.lanHosts.contains($0) }
-            assignment.formerLANHosts = removed.suffix(LANHost.limit)
-        }
+        let controllers = Set(agreeing.flatMap(\.own).map(\.ip) + (current?.controllers ?? []))
+        assignment.controllers = hosts.filter(controllers.contains)
+        assignment.announced = Self.announced(by: agreeing, assignment) ?? current?.announced ?? [:]
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         let wasDualStack: Bool = current?.isDualStack ?? false
         assignment.isDualStack = details.contains(where: \.isDualStack) || (!knowsPods && wasDualStack)
@@ -49,10 +48,19 @@ enum NodeReports {
             assignment.ipv6Hosts[host.ip] = address.ip
         }
         if assignment.isHost {
-            let controllers: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
-            assignment.fallbacks = controllers.filter { host in !assignment.ranges.contains { $0.contains(host) } }
+            let linked: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
+            assignment.fallbacks = linked.filter { host in !assignment.ranges.contains { $0.contains(host) } }
         }
         return assignment
+    }
+
+    /// Nil while no server has read the Nodes.
+    private static func announced(by infos: [NodeNetworkInfo], _ assignment: NodeAssignment) -> [IPAddress: IPAddress]? {
+        let complete: [NodeNetworkInfo.Details] = infos.filter(\.isComplete).compactMap(\.details)
+        guard !complete.isEmpty else { return nil }
+        let hosts = Set(assignment.hosts)
+        let pairs: [(IPAddress, IPAddress)] = complete.flatMap(\.announced).map { ($0.ip, $1.ip) }
+        return Dictionary(pairs.filter { address, _ in address.isRoutable && !hosts.contains(address) }) { first, _ in first }
     }
 
     private static func lanHost(_ entry: NodeNetworkInfo.ForwardedRange) -> LANHost? {

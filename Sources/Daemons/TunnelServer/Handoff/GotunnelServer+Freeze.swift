@@ -28,6 +28,7 @@ extension GotunnelServer {
         await self.cluster.hooks.waitUntilIdle()
         // While the listeners still accept: no stream waits for etcd.
         await self.cluster.engine.disconnectFromEtcd()
+        await self.shared.nodeDevice?.prepareHandoff()
         let frozenAt = BootTime.nanoseconds
         var listeners = await listeners + self.interception.freeze() + self.freezeEgress()
         let clusterState: [UInt8] = await self.cluster.pause(within: PeerSession.restartWindow)

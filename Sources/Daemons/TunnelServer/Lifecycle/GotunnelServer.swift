@@ -209,6 +209,7 @@ package final class GotunnelServer: Service {
         self.loops.post { $0.startTimers() }
         try await self.cluster.start(settings)
         await self.enrolment.splitWatch.judge()
+        self.nodeNetwork.announceStoredAddress()
         self.announcer.publishServer()
         // The configuration may forbid what the previous process allowed.
         await self.access.use(settings, self.access.credentials.current)

@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import Observability
 import Settings
+import Support
 import Synchronization
 import TunnelTransport
 import TunnelWire

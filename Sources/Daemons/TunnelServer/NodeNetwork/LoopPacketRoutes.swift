@@ -6,7 +6,7 @@ struct LoopPacketRoutes: PacketRoutes {
     let nodes: NodeDirectory
     let routing: RoutingTable
     let sessions: SessionTable
-    let peers: PeerPool
+    let relay: RelayService
 
     func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
         self.nodes.route(packet, from: origin)
@@ -16,7 +16,7 @@ struct LoopPacketRoutes: PacketRoutes {
         self.sessions.session(named: name).flatMap { $0.routing.nodeAddress == nil ? nil : $0.driver }
     }
 
-    func link(toServer name: ServerName) -> (any PacketLink)? { self.peers.driver(name) }
+    func link(toServer name: ServerName) -> (any PacketLink)? { self.relay.packetSession(with: name) }
 
     func carriers(of worker: String) -> [ServerName] { self.routing.packetCarriers(of: worker) }
 }

@@ -11,8 +11,7 @@ struct NodeTable: Sendable {
     enum Owner: Sendable, Equatable {
         case own
         case worker(String)
-        /// - Parameter isOnLAN: it is the server's InternalIP, which the kernel can also reach without that server.
-        case server(ServerName, isOnLAN: Bool)
+        case server(ServerName, isInternalIP: Bool)
         /// An untunnelled Node without a server.
         case host
         /// The same, with a client.
@@ -31,6 +30,12 @@ struct NodeTable: Sendable {
         var ordinary: [String: IPAddress] = [:]
         /// The other servers that carry packets now, with their InternalIP if they have one.
         var peers: [ServerName: IPAddress?] = [:]
+        /// Those of their InternalIPs that this machine reaches within its private network.
+        var neighbours: Set<IPAddress> = []
+        var dialsPeersPrivately: Bool = false
+        var reachesLANHosts: Bool = true
+        /// During a live upgrade of this server, its sessions are yet to be resumed, and the LAN does not stand in for them.
+        var isUpgrading: Bool = false
         /// Nil until they are loaded.
         var nodes: [Node]?
         var tunnelled: Set<String> = []
@@ -52,6 +57,7 @@ struct NodeTable: Sendable {
         var isDualStack: Bool = false
         /// What an earlier process knew, for as long as `nodes` is nil.
         var ipv6Hosts: [IPAddress: IPAddress] = [:]
+        var announced: [IPAddress: IPAddress] = [:]
 
         var hasIPv6: Bool {
             self.isDualStack || (self.clusterCIDRs + (self.nodes ?? []).flatMap(\.podCIDRs)).contains(where: \.network.isIPv6)
@@ -79,6 +85,10 @@ struct NodeTable: Sendable {
     /// Whether the kernel filters and routes IPv6 for the device.
     private var hasOwnIPv6: Bool = false
     private var lanHosts: [NodeNetworkInfo.Range] = []
+    /// The servers and ordinary Nodes for which the LAN stands in, unencrypted, while they have no link.
+    private var neighbours: Set<NodeAddress> = []
+    /// The hosts that do not fit into NODE_NETWORK, so that workers do not reach them, or not by IPv6.
+    private(set) var untold: (ipv4: Int, ipv6: Int) = (0, 0)
     /// Each client's own address is added when it is sent.
     private(set) var info = NodeNetworkInfo()
     /// Nil until this server has an address.
@@ -95,21 +105,33 @@ struct NodeTable: Sendable {
             case .worker(let name):
                 self.owners[address] = .worker(name)
                 self.workers[name] = address
-            case .server(let name): self.owners[address] = name == input.name ? .own : .server(name, isOnLAN: false)
+            case .server(let name): self.owners[address] = name == input.name ? .own : .server(name, isInternalIP: false)
             }
         }
         self.addHosts(input)
         let ipv6Hosts: [NodeAddress: IPv6Address] = self.addIPv6Hosts(input)
         ranges.sort { ($0.length, $0.network.ipv4 ?? 0) < ($1.length, $1.network.ipv4 ?? 0) }
-        let hosts = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
+        let hosts: [NodeAddress] = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
+        let controllers: Set<NodeAddress> = self.controllers(input)
+        // The frame has limits, and a worker that does not know a controller is cut off.
+        let ranked: [NodeAddress] = hosts.filter(controllers.contains) + hosts.filter { !controllers.contains($0) }
+        let toldIPv6: [(NodeAddress, IPv6Address)] = Array(
+            ranked.compactMap { host in ipv6Hosts[host].map { (host, $0) } }.prefix(NodeNetworkInfo.Details.ipv6HostLimit))
+        let announced: [IPAddress: IPAddress] = input.nodes == nil ? input.announced : self.announcedAddresses(input)
         self.info = NodeNetworkInfo(
             isComplete: input.nodes != nil, ranges: Self.onWire(ranges),
-            hosts: hosts, own: hosts.filter { self.owners[$0] == .own },
-            details: Self.details(input, strays: ranges.filter { $0 != input.range }, ipv6Hosts: ipv6Hosts))
+            hosts: ranked.prefix(NodeNetworkInfo.hostLimit).sorted(), own: hosts.filter { self.owners[$0] == .own },
+            details: Self.details(
+                input, strays: ranges.filter { $0 != input.range }, ipv6Hosts: Dictionary(toldIPv6) { $1 }, announced: announced))
+        self.untold = (hosts.count - self.info.hosts.count, hosts.count { ipv6Hosts[$0] != nil } - toldIPv6.count)
+        if !input.isUpgrading { self.neighbours = Set(input.neighbours.union(input.ordinary.values).compactMap(\.node)) }
         self.assignment = input.addresses[.server(input.name)].map {
             NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(\.ip))
         }
         self.assignment?.internalIP = input.internalIP
+        self.assignment?.controllers = controllers.sorted().map(\.ip).filter { !input.range.contains($0) }
+        self.assignment?.announced = announced
+        self.assignment?.dialsPeersPrivately = input.dialsPeersPrivately
         self.assignment?.aliases = self.info.own.map(\.ip).filter {
             $0 != input.internalIP && input.apiservers.contains($0)
         }
@@ -135,13 +157,26 @@ struct NodeTable: Sendable {
         }
     }
 
+    /// The addresses of the servers' machines, the control plane's Nodes and the apiservers.
+    private func controllers(_ input: Input) -> Set<NodeAddress> {
+        let others: [IPAddress] = (input.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4) + input.apiservers
+        let servers: [NodeAddress] = self.owners.compactMap { address, owner in
+            switch owner {
+            case .own, .server: address
+            case .worker, .host, .ordinary: nil
+            }
+        }
+        return Set(servers + others.compactMap(\.node).filter { self.owners[$0] == .host })
+    }
+
     private static func onWire(_ ranges: [CIDR]) -> [NodeNetworkInfo.Range] {
         ranges.compactMap { range in range.network.node.map { .init(network: $0, length: UInt8(range.length)) } }
     }
 
     /// - Parameter strays: the addresses from an earlier `node_cidr`.
-    private static func details(_ input: Input, strays: [CIDR], ipv6Hosts: [NodeAddress: IPv6Address]) -> NodeNetworkInfo.Details
-    {
+    private static func details(
+        _ input: Input, strays: [CIDR], ipv6Hosts: [NodeAddress: IPv6Address], announced: [IPAddress: IPAddress]
+    ) -> NodeNetworkInfo.Details {
         let nodes = input.nodes ?? []
         // Not the workers' podCIDRs, or every worker would be told of every join.
         let known: [CIDR] = nodes.filter(\.isControlPlane).sorted { $0.name < $1.name }.flatMap(\.podCIDRs)
@@ -154,7 +189,11 @@ struct NodeTable: Sendable {
             podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
             isDualStack: input.hasIPv6,
             opensPodPorts: input.opensPodPorts, podPorts: input.podPorts.map { UInt16($0)...UInt16($0) },
-            usedRanges: Self.onWire([input.usedRange] + strays), ipv6Hosts: ipv6Hosts, lanHosts: lanHosts)
+            usedRanges: Self.onWire([input.usedRange] + strays), ipv6Hosts: ipv6Hosts, lanHosts: lanHosts,
+            missesLANHosts: !input.reachesLANHosts,
+            announced: announced.reduce(into: [:]) { map, entry in
+                if let address = entry.key.node { map[address] = entry.value.node }
+            })
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of untunnelled Nodes count, and only outside the range.
@@ -164,7 +203,7 @@ struct NodeTable: Sendable {
             if self.owners[number] == nil { self.owners[number] = owner }
         }
         add(input.internalIP, .own)
-        for (name, address) in input.peers { add(address, .server(name, isOnLAN: true)) }
+        for (name, address) in input.peers { add(address, .server(name, isInternalIP: true)) }
         for (name, address) in input.ordinary.sorted(by: { $0.key < $1.key }) {
             add(address, .ordinary(name))
             if let number = address.node, self.owners[number] == .ordinary(name) { self.workers[name] = number }
@@ -177,7 +216,7 @@ struct NodeTable: Sendable {
             let owner: Owner? = input.ownAddresses.contains(address) ? .own : internalIP.flatMap { self.owners[$0] }
             switch owner {
             case .own?: add(address, .own)
-            case .server(let name, _)?: add(address, .server(name, isOnLAN: false))
+            case .server(let name, _)?: add(address, .server(name, isInternalIP: false))
             // Forwarded to a public address, a packet from node_cidr would get no reply.
             default: if address.isPrivate { add(address, .host) }
             }
@@ -224,13 +263,15 @@ struct NodeTable: Sendable {
             return .drop(.forbidden)
         }
         let hasDevice: Bool = self.hasOwnIPv6 || !packet.isIPv6
-        switch (self.node(at: packet.destination).flatMap { self.owners[$0] }, origin) {
+        let destination: NodeAddress? = self.node(at: packet.destination)
+        var mayTakeLAN: Bool { hasDevice && destination.map(self.neighbours.contains) ?? false }
+        switch (destination.flatMap { self.owners[$0] }, origin) {
         case (.worker(let name)?, _): return .worker(name, mayRelay: origin != .peer)
         case (.ordinary(let name)?, .worker), (.ordinary(let name)?, .peer):
-            return .worker(name, mayRelay: origin != .peer, orDevice: hasDevice)
+            return .worker(name, mayRelay: origin != .peer, orDevice: mayTakeLAN)
         case (.own?, .worker), (.own?, .peer), (.host?, .worker): return hasDevice ? .device : .drop(.noRoute)
-        case (.server(let name, let isOnLAN)?, .worker): return .server(name, orDevice: isOnLAN && hasDevice)
-        case (.server(let name, isOnLAN: false)?, .device): return .server(name, orDevice: false)
+        case (.server(let name, _)?, .worker): return .server(name, orDevice: mayTakeLAN)
+        case (.server(let name, isInternalIP: false)?, .device): return .server(name, orDevice: false)
         // The kernel's filter checks the port.
         case (nil, .worker): return self.lanHosts.contain(packet.destination) ? .device : .drop(.forbidden)
         default: return .drop(.noRoute)

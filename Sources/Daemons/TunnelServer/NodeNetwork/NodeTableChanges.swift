@@ -43,7 +43,7 @@ struct NodeTableChanges {
         var basis: NodeTable.Input = input
         basis.ordinary = self.ordinary
         basis.tunnelled = []
-        basis.nodes = full.nodes?.filter(full.isHost).sorted { $0.name < $1.name }
+        basis.nodes = full.nodes?.filter { full.isHost($0) || full.announcesAnotherAddress($0) }.sorted { $0.name < $1.name }
         basis.isDualStack = full.hasIPv6
         guard basis != self.basis else { return .workers(workers) }
         self.basis = basis

@@ -20,7 +20,7 @@ extension ServerNodeNetwork {
             + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
                 var row = RouteRow(destination: "\(number)", kind: .nodeNetwork)
                 switch owner {
-                case .server(let name, isOnLAN: false): row.via = .server(name)
+                case .server(let name, isInternalIP: false): row.via = .server(name)
                 case .worker(let name):
                     row.via = .client(name)
                     if self.routing.packetCarriers(of: name).isEmpty {
@@ -42,6 +42,21 @@ extension ServerNodeNetwork {
                 }
                 return row
             } + self.ipv6Rows(table) + self.controllersWithoutServer(table) + self.nodesWithoutWorker(table)
+            + Self.untoldNodes(table)
+    }
+
+    private static func untoldNodes(_ table: NodeTable) -> [RouteRow] {
+        func row(_ count: Int, limit: Int, family: String) -> RouteRow? {
+            guard count > 0 else { return nil }
+            let reason: String =
+                "workers learn the \(family) addresses of at most \(limit) controllers and ordinary Nodes, so they do not reach "
+                + "\(count) with the highest addresses; delete the Nodes that are gone, or join some as workers"
+            return RouteRow(destination: "ordinary Nodes", kind: .nodeNetwork, state: .refused, reason: reason)
+        }
+        return [
+            row(table.untold.ipv4, limit: NodeNetworkInfo.hostLimit, family: "IPv4"),
+            row(table.untold.ipv6, limit: NodeNetworkInfo.Details.ipv6HostLimit, family: "IPv6"),
+        ].compactMap(\.self)
     }
 
     private func nodesWithoutWorker(_ table: NodeTable) -> [RouteRow] {
@@ -89,7 +104,7 @@ extension ServerNodeNetwork {
         }
         return table.owners.sorted { $0.key < $1.key }.compactMap { node, owner in
             switch owner {
-            case .server(let name, isOnLAN: true) where !capable.contains(name):
+            case .server(let name, isInternalIP: true) where !capable.contains(name):
                 return assignment.ipv6Hosts[node.ip].map { lacking(name, at: $0) }
             case .ordinary(let name) where self.routing.carriesIPv6(name) == false:
                 return assignment.ipv6Hosts[node.ip].map { lacking(name, at: $0) }

@@ -39,6 +39,12 @@ struct ServerNodeNetwork: Sendable {
     /// How soon a request that failed, for example without a leader, is repeated.
     private static let retryInterval = Duration.seconds(1)
 
+    /// After a live upgrade, the other servers must not take this one for stopped, or they would send its packets over the LAN.
+    func announceStoredAddress() {
+        guard let device = self.nodeDevice, device.isUpgrading, let assignment = device.assignment else { return }
+        self.announcer.publish(nodeHost: assignment.internalIP?.node ?? 0, carriesIPv6: assignment.ipv6 != nil)
+    }
+
     /// Returns once the device has its stored address. The task runs until it is cancelled.
     func start() async -> Task<Void, Never>? {
         let settings = self.settings.current
@@ -218,6 +224,7 @@ struct ServerNodeNetwork: Sendable {
             if let earlier = device.assignment {
                 if input.nodes == nil {
                     assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 }
+                    assignment.controllers = assignment.hosts.filter(Set(assignment.controllers + earlier.controllers).contains)
                 }
                 if assignment.fallbacks.isEmpty { assignment.fallbacks = earlier.fallbacks.filter(assignment.hosts.contains) }
             }
@@ -231,7 +238,9 @@ struct ServerNodeNetwork: Sendable {
         let failure: String? = device.failure.map { "on \(input.name): \($0)" }
         nodes.apply(change)
         let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, obstacles: obstacles)
-        self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.node ?? 0 : nil, carriesIPv6: device.carriesIPv6)
+        if device.isUp || !device.isUpgrading {
+            self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.node ?? 0 : nil, carriesIPv6: device.carriesIPv6)
+        }
         guard case .workers(let workers) = change, !isNews else {
             self.announcer.announceClusterInfo()
             return
@@ -248,11 +257,23 @@ struct ServerNodeNetwork: Sendable {
                 input.peers.updateValue(host == 0 ? nil : host.ip, forKey: member.name)
             }
         }
-        input.nodes = routing.watcher?.withView { $0.nodes.isLoaded ? Array($0.nodes.objects.values) : nil }
+        if let device = self.nodeDevice {
+            input.neighbours = Set(input.peers.values.compactMap(\.self).filter(device.isInPrivateNetwork))
+            input.reachesLANHosts = device.reachesLANHosts
+            input.isUpgrading = device.isUpgrading
+        }
+        input.dialsPeersPrivately = self.directory.otherServers.allSatisfy { peer in
+            guard let address = peer.member.addresses.first.flatMap({ IPAddress($0.host) }) else { return false }
+            return address.isPrivate || address.isUniqueLocal
+        }
+        input.nodes = routing.watcher?.withView { view in
+            // A virtual Node may have a Service's address.
+            view.nodes.isLoaded ? view.nodes.objects.values.filter { $0.internalIPv4.flatMap(view.service(at:)) == nil } : nil
+        }
         input.apiservers = routing.watcher?.withView { $0.apiserverEndpoints } ?? []
         input.tunnelled = routing.tunnelledNodes
         // The device reads them too, and reports a failure.
-        input.ownAddresses = Set((try? HostNetworks.readForeign())?.addresses.map(\.address) ?? [])
+        input.ownAddresses = Set((try? HostNetworks.readForeignAddresses())?.map(\.address) ?? [])
         input.internalIP = self.internalIP(among: input, or: earlier?.internalIP)
         input.clusterPorts = self.clusterSettings.current.settings.nodePorts ?? []
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
@@ -265,6 +286,7 @@ struct ServerNodeNetwork: Sendable {
         if input.nodes == nil, let earlier {
             input.isDualStack = earlier.isDualStack
             input.ipv6Hosts = earlier.ipv6Hosts
+            input.announced = earlier.announced
         }
         return input
     }

@@ -24,6 +24,8 @@ final class PeerPool {
     /// Taken over in a handoff, and kept although the membership does not list them yet.
     private var unconfirmed: Set<ServerName> = []
     var events: Events?
+    /// Gets the packets of a server that cannot dial this one.
+    var onPackets: (([Packet]) -> Void)?
 
     /// - Parameter make: makes the data session to a server.
     init(proof: PeerProof, logger: Logger, make: @escaping (ServerName, any PeerSessionOwner) -> PeerSession) {
@@ -110,6 +112,7 @@ final class PeerPool {
         self.peers[name] = peer
         self.unconfirmed.insert(name)
         peer.session = self.make(name, peer)
+        driver.onPackets = self.onPackets
         peer.session?.thaw(driver, ticket: ticket, gossipChannel: frozen)
         peer.session?.start()
     }
@@ -135,6 +138,7 @@ private final class PeerOutbound: PeerSessionOwner {
 
     func peerSession(_ session: PeerSession, began driver: SessionDriver) {
         self.lastFailure = ""
+        driver.onPackets = self.pool?.onPackets
         self.pool?.events?.began(self.name)
     }
 

@@ -64,6 +64,7 @@ final class RelayService: PeerHost {
             },
             asks: { [weak dispatcher] in dispatcher?.serve($1, of: $0, $2, forPeer: $3) },
             received: onMessage)
+        outbound.onPackets = { [weak self] in self?.onPackets?($0) }
     }
 
     var drivers: [SessionDriver] { self.inbound.values.map(\.driver) + self.outbound.drivers }
@@ -145,6 +146,16 @@ final class RelayService: PeerHost {
         } else {
             self.outbound.send(message, to: name)
         }
+    }
+
+    /// The session for packets, chosen as in `send`.
+    func packetSession(with name: ServerName) -> SessionDriver? {
+        let dialled: SessionDriver? = self.outbound.driver(name)
+        if let dialled, dialled.isResponsive { return dialled }
+        let accepted: PeerInbound? = self.inbound.values.first {
+            $0.server == name && $0.driver.isResponsive && $0.driver.peerCapabilities & HelloCapability.packetsBothWays != 0
+        }
+        return accepted?.driver ?? dialled
     }
 
     // MARK: Access

@@ -41,11 +41,15 @@ package struct Node: Sendable, Equatable {
     /// Where flannel receives its overlay's packets, as it announces.
     package var flannelAddress: IPAddress?
     package var flannelIPv6Address: IPAddress?
+    /// The same for Calico.
+    package var calicoAddress: IPAddress?
     package var internalIPv6: IPAddress?
     package var distribution: Distribution?
 
     package static let flannelAnnotation = "flannel.alpha.coreos.com/public-ip"
     package static let flannelIPv6Annotation = "flannel.alpha.coreos.com/public-ipv6"
+    /// Its value has a prefix length, as in `10.0.0.11/24`.
+    private static let calicoAnnotation = "projectcalico.org/IPv4Address"
     /// The NodeRestriction admission plugin keeps a kubelet from setting labels with this prefix.
     package static let siteLabel = "node-restriction.kubernetes.io/gotunnel-site"
     package static let defaultKubeletPort = 10_250
@@ -75,6 +79,11 @@ package struct Node: Sendable, Equatable {
     package var internalIPv4: IPAddress? {
         for case .address(let address) in self.addresses where !address.isIPv6 { return address }
         return nil
+    }
+
+    /// The IPv4 addresses to which other Nodes send the overlay's packets for this one.
+    package var overlayAddresses: [IPAddress] {
+        [self.flannelAddress, self.calicoAddress].compactMap(\.self).filter { !$0.isIPv6 }
     }
 
     package func isOlder(than other: Node) -> Bool { (self.created, self.name) < (other.created, other.name) }
@@ -119,6 +128,9 @@ extension Node: APIObject {
         self.distribution = Distribution(signs: [document.status?.nodeInfo?.kubeletVersion ?? ""])
         self.flannelAddress = document.metadata.annotations?[Self.flannelAnnotation].flatMap { IPAddress($0) }
         self.flannelIPv6Address = document.metadata.annotations?[Self.flannelIPv6Annotation].flatMap { IPAddress($0) }
+        self.calicoAddress = document.metadata.annotations?[Self.calicoAnnotation].flatMap {
+            IPAddress(String($0.prefix { $0 != "/" }))
+        }
         self.internalIPv6 = listed.filter { $0.type == "InternalIP" }.compactMap { IPAddress($0.address)?.unmapped }.first(
             where: \.isIPv6)
     }

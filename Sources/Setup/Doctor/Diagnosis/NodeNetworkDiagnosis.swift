@@ -49,8 +49,8 @@ enum NodeNetworkDiagnosis {
     private static func problem(of row: RouteRow) -> Finding? {
         guard let reason = row.reason else { return nil }
         guard let worker = row.client else {
-            return Finding(
-                .nodes, row.state == .ok || row.via == .filter || row.isIPv6 ? .warning : .fault, about: row.destination, reason)
+            let isCount: Bool = row.via == .filter || row.via == .guard
+            return Finding(.nodes, row.state == .ok || isCount || row.isIPv6 ? .warning : .fault, about: row.destination, reason)
         }
         guard row.state == .ok else { return Finding(.nodes, .warning, about: worker, reason) }
         return Finding(

@@ -36,7 +36,7 @@ package struct LocalParty: Sendable {
             | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
             | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6 | HelloCapability.pairSignals
             | HelloCapability.usage
-        if self.role == .server { hello.capabilities |= HelloCapability.timelines }
+        if self.role == .server { hello.capabilities |= HelloCapability.timelines | HelloCapability.packetsBothWays }
         hello.timeline = self.timeline.id
         return hello
     }

@@ -56,6 +56,7 @@ extension SessionDriver: LinkOwner {
             self.end(.closedByPeer(close))
             return
         }
+        if case .closedByPeer(let close) = cause { self.isPeerRestarting = close.code == .restarting }
         self.session.detach(now: self.environment.now)
         self.planTimer()
         self.delegate?.session(self, lostLink: cause)

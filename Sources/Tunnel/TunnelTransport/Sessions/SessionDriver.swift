@@ -73,6 +73,8 @@ package final class SessionDriver {
     var unpumpedDatagramBytes = 0
     /// From the peer's HELLO on the last link. Until a thawed session has a link, the peer is assumed to have all.
     package private(set) var peerCapabilities = UInt64.max
+    /// The peer has closed the last link for a live upgrade or a restart, and has not returned yet.
+    package internal(set) var isPeerRestarting: Bool = false
     /// Dials in progress for the peer's streams. Updated by the code that starts them.
     package var dials = 0
     /// OPENs received in this loop iteration.
@@ -170,6 +172,7 @@ package final class SessionDriver {
         }
         self.detachLink()
         self.peerCapabilities = capabilities
+        self.isPeerRestarting = false
         self.session.peerCarriesFlows(capabilities & HelloCapability.datagrams != 0)
         let replayedBefore = self.session.replayedBytes
         let resumesBefore = self.session.resumes

@@ -35,6 +35,7 @@ private final class PacketLoop: PacketLink, PacketSink {
     let pair = Pair()
     let isEnded: Bool = false
     let takesIPv6: Bool = true
+    let isPeerRestarting: Bool = false
     var written: Int = 0
     private let isBatched: Bool
 

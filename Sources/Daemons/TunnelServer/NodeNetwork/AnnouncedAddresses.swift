@@ -1,0 +1,39 @@
+import Addresses
+import Kubernetes
+import TunnelWire
+
+extension NodeTable {
+    /// By each other address that a Node's overlay announces, the address by which the tunnel knows that Node.
+    ///
+    /// A kubelet can announce anything, so a Node gets no address that an untunnelled Node has, and of two claims the older wins.
+    func announcedAddresses(_ input: Input) -> [IPAddress: IPAddress] {
+        let nodes: [Node] = input.nodes ?? []
+        guard nodes.contains(where: input.announcesAnotherAddress) else { return [:] }
+        func tunnelAddress(of node: Node) -> NodeAddress? {
+            self.workers[node.name] ?? (input.isHost(node) ? node.internalIPv4?.node : nil)
+        }
+        func isWorker(_ node: Node) -> Bool { input.addresses[.worker(node.name)] != nil }
+        var holders: [Host: String] = [:]
+        for node in nodes where !isWorker(node) { for address in node.addresses { holders[address] = node.name } }
+        let claimants: [Node] = nodes.filter(input.announcesAnotherAddress).sorted { one, other in
+            isWorker(one) == isWorker(other) ? one.isOlder(than: other) : isWorker(other)
+        }
+        var announced: [IPAddress: IPAddress] = [:]
+        for node in claimants {
+            guard let target = tunnelAddress(of: node), self.owners[target] != nil else { continue }
+            for address in node.overlayAddresses where address.isRoutable && !input.range.contains(address) {
+                let isTaken: Bool = address.node.flatMap { self.owners[$0] } != nil || announced[address] != nil
+                guard !isTaken, holders[.address(address), default: node.name] == node.name else { continue }
+                announced[address] = target.ip
+            }
+        }
+        return announced
+    }
+}
+
+extension NodeTable.Input {
+    func announcesAnotherAddress(_ node: Node) -> Bool {
+        let usual: IPAddress? = self.isHost(node) ? node.internalIPv4 : nil
+        return node.overlayAddresses.contains { $0 != usual && !self.range.contains($0) }
+    }
+}

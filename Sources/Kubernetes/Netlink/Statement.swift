@@ -1,0 +1,105 @@
+import Addresses
+
+/// A match or an action in a rule. The rule ends at the first match that fails.
+package enum Statement: Equatable, Sendable {
+    package enum Transport: UInt8, Sendable {
+        case icmp = 1
+        case ipip = 4
+        case tcp = 6
+        case udp = 17
+        case gre = 47
+        case esp = 50
+        case ah = 51
+        case icmpv6 = 58
+        case sctp = 132
+    }
+
+    case family(AddressFamily)
+    case transport(Transport)
+    /// The destination is in the set; for a set of endpoints, with its port.
+    case destination(in: Ruleset.NamedSet)
+    case source(in: Ruleset.NamedSet)
+    case destinationPort(ClosedRange<Int>)
+    /// That of the connection's first packet, before DNAT.
+    case originalDestinationPort(ClosedRange<Int>)
+    case inputInterface(String)
+    case otherInputInterface(than: String)
+    /// This machine has made the packet. In the hook `postrouting` before Linux 5.5, every packet looks so.
+    case ownPacket
+    /// The name may end in `*`.
+    case outputInterface(String)
+    case outputBridge
+    /// The route's gateway is in the set; without a gateway, the destination.
+    case nextHop(in: Ruleset.NamedSet)
+    case nextHopOutside(Ruleset.NamedSet)
+    case ipv4Length(atMost: Int)
+    /// It belongs to a connection that has had a reply, or is an ICMP error about one.
+    case established
+    case notEstablished
+    /// An earlier packet of its connection has passed all hooks, so NAT is decided.
+    case confirmed
+    /// Its connection has had no reply yet.
+    case unanswered
+    /// Packets in the other direction of its connection are sent to an address in the set.
+    case answeredAt(Ruleset.NamedSet, isReply: Bool)
+    case untracked
+    /// It travels from the initiator of a connection whose destination was rewritten.
+    case destinationNAT
+    /// Its connection has kept its destination.
+    case noDestinationNAT
+    /// A TCP packet that cannot open a connection.
+    case tcpAcknowledgement
+    case mark(UInt32)
+    /// The bits of the mark that are in the mask have this value.
+    case markBits(UInt32, mask: UInt32)
+    /// The packet travels from the initiator of a connection with this conntrack mark.
+    case connectionMark(UInt32)
+    case transparentSocket
+    case socketMark(UInt32)
+    /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
+    case boundSocket
+
+    case setMark(UInt32)
+    /// The same, but the bits of `keeping` stay as they are.
+    case mergeMark(UInt32, keeping: UInt32)
+    case countDestinationPort(in: Ruleset.NamedSet)
+    case countOriginalDestinationPort(in: Ruleset.NamedSet)
+    case countDestination(in: Ruleset.NamedSet)
+    /// Adds the destination that the connection had before DNAT.
+    case learnOriginalDestination(in: Ruleset.NamedSet)
+    case setConnectionMark(UInt32)
+    /// Assigns the packet to the socket of its connection, or else to the transparent listener on this port.
+    case tproxy(AddressFamily, port: Int)
+    case masquerade
+    /// Rewrites the source to this address.
+    case sourceNAT(IPAddress)
+    /// A DNAT that changes nothing. A connection gets only one, so it keeps later rules from rewriting the destination.
+    case keepDestination(AddressFamily)
+    /// Rewrites the destination to the address of the input interface.
+    case redirect
+    /// Rewrites an IPv4 destination without conntrack. It matches only if the map has the destination.
+    case translateDestination(by: Ruleset.NamedSet)
+    case clearUDPChecksum
+    /// Answers TCP with a reset, and anything else with "port unreachable".
+    case reject(Transport)
+    /// Answers with "no route".
+    case rejectAsUnrouted
+    case notrack
+    case counter
+    case accept
+    case drop
+    case `return`
+    case goto(String)
+    case jump(String)
+
+    /// The set that it names, which the table must have.
+    package var set: Ruleset.NamedSet? {
+        switch self {
+        case .destination(let set), .source(let set), .nextHop(let set), .nextHopOutside(let set), .answeredAt(let set, _),
+            .countDestinationPort(let set), .countOriginalDestinationPort(let set), .countDestination(let set),
+            .learnOriginalDestination(let set), .translateDestination(let set):
+            set
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import Addresses
+import Netlink
+import Support
+
+/// Reads `HostFacts` from the kernel. Every method blocks.
+struct HostSurvey {
+    /// A machine's own DNS queries skip the node network's rules, so they show the route that it has by itself.
+    private static let exemptFlow = Route.Flow(udpPort: AdmittedTraffic.dnsPort)
+    /// Each of the machine's IPv6 addresses costs a request.
+    private static let sourceLimit: Int = 16
+
+    private let input: NodeInput
+    private let watchlist: Watchlist
+    private let device: UInt32?
+    private let interfaceNames: [UInt32: String]
+    private let networks: HostNetworks
+    /// Other programs' routes that are on the watchlist, in all tables.
+    private let routes: [Route]
+
+    init(_ input: NodeInput, watching watchlist: Watchlist, device: UInt32?) throws(KernelError) {
+        var networks: HostNetworks = HostNetworks(addresses: try HostNetworks.readAddresses()).excluding(interface: device)
+        var routes: [Route] = []
+        for family in AddressFamily.all(hasIPv6: true) {
+            try Route.forEach(family) { route in
+                guard !NodeRouteTables.isOwn(route) else { return }
+                if route.table == Route.mainTable { networks.add(route, device: device) }
+                let leadsElsewhere: Bool = route.isUnreachable || route.exits.contains { $0 != device }
+                if leadsElsewhere, watchlist.includes(route) { routes.append(route) }
+            }
+        }
+        self.input = input
+        self.watchlist = watchlist
+        self.device = device
+        self.interfaceNames = Dictionary(try Interface.all().map { ($0.index, $0.name) }) { $1 }
+        self.networks = networks
+        self.routes = routes
+    }
+
+    func facts(for assignment: NodeAssignment) throws(KernelError) -> HostFacts {
+        let family = AddressFamily(assignment.address)
+        let rules: [RoutingRule] = try RoutingRule.all(family)
+        let tables: Set<UInt32> = Set(rules.compactMap(\.table)).union([Route.mainTable])
+        let routes: [Route] = self.routes.filter { AddressFamily($0.destination.network) == family && tables.contains($0.table) }
+        var linkRoutes: [Route] = []
+        for link in self.input.links.addresses {
+            if let route = try self.ownRoute(to: link, Self.exemptFlow) { linkRoutes.append(route) }
+        }
+        var inEffect: [HostFacts.OwnRoute] = []
+        for route in routes where try self.isInEffect(route) {
+            inEffect.append(
+                .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
+        }
+        let exits: [UInt32] = (routes.filter(\.destination.isDefault) + linkRoutes).flatMap(\.exits) + self.networks.uplinks
+        let isOnline: Bool = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
+        return HostFacts(
+            networks: self.networks, interfaceNames: self.interfaceNames,
+            outerInterfaces: self.names(of: exits).filter { !PodInterfaces.includes($0) }, routes: inEffect.withoutDuplicates(),
+            defaultRoute: try self.defaultRoute(family), connectivity: isOnline ? .online : .neverOnline,
+            otherRules: self.summary(of: rules, routes: routes, assignment))
+    }
+
+    private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }
+
+    /// A table may serve only some sources or marks, or come behind a VPN's default route. The kernel knows.
+    private func isInEffect(_ route: Route) throws(KernelError) -> Bool {
+        guard !route.destination.isDefault else { return true }
+        if self.names(of: route.exits).contains(where: PodInterfaces.includes) { return route.table == Route.mainTable }
+        guard let sample = self.watchlist.ranges.intersection(route.destination).first,
+            let taken = try self.ownRoute(to: sample.firstHost, Self.exemptFlow)
+        else { return true }
+        return !taken.destination.isDefault
+    }
+
+    private func summary(of rules: [RoutingRule], routes: [Route], _ assignment: NodeAssignment) -> HostFacts.OtherRules {
+        let nodes = RangeSet(assignment.ranges + (self.input.isRemote ? assignment.hosts.map { CIDR($0) } : []))
+        let byTable: [UInt32: [Route]] = Dictionary(grouping: routes, by: \.table)
+        let overlaySources: [CIDR] = rules.compactMap { rule in
+            let isBySource: Bool = !rule.isProtected && !rule.isInverted && rule.mask == 0
+            guard isBySource, let table = rule.table, table != Route.mainTable else { return nil }
+            return Self.isOverlay(byTable[table, default: []].map(\.destination), among: nodes) ? rule.source : nil
+        }
+        let tables = NodeRouteTables(self.input.intercept)
+        return HostFacts.OtherRules(
+            priorities: RulePriorities(among: rules, table: UInt32(self.input.intercept.routeTable)),
+            overlaySources: overlaySources.withoutDuplicates(),
+            rivalForLinkMark: self.input.side == .server ? nil : LinkMark.rival(self.input.intercept)?.priority,
+            hasRivalForDeviceMark: rules.contains { $0.isRival(for: self.input.deviceMark, tables) })
+    }
+
+    /// Whether a table with these destinations leads to Nodes, as that of kube-router does for the replies of pods. Those must take
+    /// its overlay: in the device they would have a pod's address. A VPN's or an uplink's table has a default route instead.
+    static func isOverlay(_ destinations: [CIDR], among nodes: RangeSet) -> Bool {
+        !destinations.contains(where: \.isDefault) && destinations.contains { $0 == CIDR($0.network) && nodes.overlaps($0) }
+    }
+
+    private func defaultRoute(_ family: AddressFamily) throws(KernelError) -> HostFacts.DefaultRoute {
+        if let route = try self.lookUp(family.anyOnTheInternet, Route.Flow()), route.destination.isDefault { return .present }
+        return try Route.isBlocked(family.anyOnTheInternet, Route.Flow()) ? .blocked : .missing
+    }
+
+    /// A server's name may not be resolved yet.
+    private func mayLinkOtherwise() throws(KernelError) -> Bool {
+        guard case .client(let links) = self.input.side else { return true }
+        if links.hasOtherWay, self.lans != LANs() { return true }
+        for family in AddressFamily.all(hasIPv6: true) where try self.ownRoute(to: family.anyOnTheInternet, Route.Flow()) != nil {
+            return true
+        }
+        return false
+    }
+
+    private var lans: LANs { LANs(self.networks, interfaceNames: self.interfaceNames) }
+
+    private func ownRoute(to address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
+        if let route = try self.lookUp(address, flow) { return route }
+        guard address.isIPv6 else { return nil }
+        // IPv6 looks again with a source, so a machine may have routes only for its sources.
+        for own in self.lans.ipv6.prefix(Self.sourceLimit) {
+            var sourced: Route.Flow = flow
+            sourced.source = own.address
+            if let route = try self.lookUp(address, sourced) { return route }
+        }
+        return nil
+    }
+
+    /// Nil also if the route leads into the device.
+    private func lookUp(_ address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
+        guard let route = try Route.lookUp(address, flow, showsEntry: true) else { return nil }
+        return self.device != nil && route.interface == self.device ? nil : route
+    }
+}

@@ -1,0 +1,73 @@
+import Addresses
+import AdminModel
+import Settings
+import Support
+
+/// What the guard has dropped, by destination. Pure.
+struct GuardDrops: Sendable {
+    struct Key: Hashable, Sendable {
+        let destination: IPAddress
+        let kind: NodeRules.Dropped
+    }
+
+    /// The kernel's counters at the last reading. Each starts again when the table is replaced, or has been quiet for ten minutes.
+    private var counters: [Key: Int] = [:]
+    private var recent: [Key: (count: Int, last: Instant)] = [:]
+    /// Packets that the metrics have not counted yet.
+    private var uncounted: Int = 0
+
+    private static let memory: Duration = .seconds(600)
+    private static let rowLimit: Int = 64
+
+    mutating func update(_ counters: [Key: Int], now: Instant) {
+        self.recent = self.recent.filter { now - $0.value.last < Self.memory }
+        for (key, counter) in counters {
+            let before: Int = self.counters[key] ?? 0
+            let added: Int = counter < before ? counter : counter - before
+            guard added > 0 else { continue }
+            self.uncounted += added
+            guard self.recent[key] != nil || self.recent.count < Self.rowLimit else { continue }
+            self.recent[key] = ((self.recent[key]?.count ?? 0) + added, now)
+        }
+        self.counters = counters
+    }
+
+    /// Call after the kernel has got a new table and its routes. What was dropped between the two points to no fault.
+    mutating func restart(from counters: [Key: Int]) {
+        self.uncounted += counters.values.reduce(0, +)
+        self.counters = counters
+    }
+
+    mutating func takeUncounted() -> Int {
+        defer { self.uncounted = 0 }
+        return self.uncounted
+    }
+
+    /// The most frequent come first.
+    func rows(_ state: KernelState) -> [RouteRow] {
+        guard !self.recent.isEmpty else { return [] }
+        let entries: [TunnelList.Entry] = [state.ipv4, state.ipv6].flatMap { $0?.list.entries ?? [] }
+        let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
+        return self.recent.sorted { ($1.value.count, "\($0.key)") < ($0.value.count, "\($1.key)") }.map { key, drops in
+            let cause: String = Self.cause(of: key, isListed: listed.contains(key.destination), side: state.input.side)
+            let packets: String = drops.count == 1 ? "1 packet" : "\(drops.count) packets"
+            return RouteRow(
+                key.destination, via: .guard, state: .refused,
+                reason: "dropped \(packets) that would have left unencrypted: \(cause)")
+        }
+    }
+
+    private static func cause(of key: Key, isListed: Bool, side: NodeInput.Side) -> String {
+        if isListed {
+            return "the route into \(NodeNetworkSettings.interface) was missing or hidden; if it goes on, see ip rule"
+        }
+        if side == .server {
+            return "this controller has neither a link nor a private route there; if that machine is in its private network, "
+                + "run ip route add \(key.destination) via ROUTER"
+        }
+        return switch key.kind {
+        case .overlay: "the CNI's overlay is sent there, but no Node has that address; make the CNI use each Node's InternalIP"
+        case .other: "a connection that began in the tunnel has outlived its entry in lan_hosts, or its Node; restart its program"
+        }
+    }
+}

@@ -1,0 +1,147 @@
+import Addresses
+import AdminModel
+import Glibc
+import Netlink
+import Settings
+import TunnelPackets
+import TunnelWire
+
+/// Brings the kernel in line with a `NodeInput`, and restores what other programs remove. It surveys the machine only after an
+/// event that matters. Every method blocks.
+struct NodeReconciler: Sendable {
+    /// Where a controller passes the workers' packets on to.
+    struct Forwarding: Sendable, Equatable {
+        let network: [CIDR]
+        let reachesLANHosts: Bool
+
+        init(_ plan: NodePlan) {
+            let isController: Bool = plan.input.side == .server
+            self.network = isController ? plan.privateNetwork.flatMap(\.destinations) : []
+            self.reachesLANHosts = isController && plan.distantLANHosts.isEmpty
+        }
+    }
+
+    /// A state that the kernel has.
+    struct Applied: Sendable {
+        let state: KernelState
+        let ipv6Problem: String?
+        let forwarding: Forwarding
+        var misrouted: [CIDR: String] = [:]
+
+        /// Nil if the cluster has no IPv6, or if there is an `ipv6Problem`.
+        var ipv6: KernelState.Family? { self.ipv6Problem == nil ? self.state.ipv6 : nil }
+        var plan: NodePlan { self.state.ipv4.plan }
+
+        var rows: [RouteRow] {
+            let failure: [RouteRow]? = self.ipv6Problem.map {
+                [RouteRow(IPv6Address.workers, via: nil, state: .refused, reason: "only IPv4 is carried here, because \($0)")]
+            }
+            return self.state.ipv4.rows(misrouted: self.misrouted) + (failure ?? self.ipv6?.rows(misrouted: self.misrouted) ?? [])
+        }
+    }
+
+    private struct Survey {
+        let assignment: NodeAssignment
+        let side: NodeInput.Side
+        let watchlist: Watchlist
+        let ipv4: HostFacts
+        let ipv6: HostFacts?
+        /// False after an event that matters.
+        var isCurrent: Bool = true
+    }
+
+    /// The index of the device that this process has open.
+    private var attached: UInt32?
+    private(set) var kernel = NodeKernel()
+    private var cgroups = PodCgroups()
+    private var survey: Survey?
+    /// Nil after a failure, so that everything is repeated.
+    private var applied: Applied?
+    // Without the kernel's notifications, each check reads everything.
+    private let changes = try? RoutingChanges.ofEvents()
+
+    /// A kernel without IPv6 has no routing rules to list either.
+    private static let kernelHasIPv6: Bool = {
+        let descriptor: CInt = socket(AF_INET6, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return errno != EAFNOSUPPORT }
+        close(descriptor)
+        return true
+    }()
+
+    /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
+    mutating func enforce(_ given: NodeInput, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
+        var input: NodeInput = given
+        input.podPorts = self.podPorts(of: input.assignment)
+        input.matchesSockets = NodeKernel.matchesSockets
+        let hasNewFacts: Bool = try self.refreshSurvey(for: input)
+        if let applied, !hasNewFacts, applied.state.input == input {
+            try self.kernel.enforce(applied.state.ruleset)
+            return applied
+        }
+        self.applied = nil
+        guard let survey else { throw KernelError("the machine's routes have not been read") }
+        let applied: Applied = try self.apply(KernelState(input, ipv4: survey.ipv4, ipv6: survey.ipv6), opened: &opened)
+        self.applied = applied
+        return applied
+    }
+
+    /// The kernel announces no new listener. Without its modules for ss(8), no port is opened.
+    private mutating func podPorts(of assignment: NodeAssignment) -> [TransportPort] {
+        let sockets: [BoundSocket] = assignment.opensPodPorts ? (try? BoundSocket.all()) ?? [] : []
+        let addresses: [IPAddress?] = [assignment.address, assignment.internalIP, assignment.ipv6?.address]
+        return PodPorts.select(
+            from: sockets, at: Set(addresses.compactMap(\.self)), pods: self.cgroups.pods(among: Set(sockets.map(\.cgroup))))
+    }
+
+    /// The next check opens the device again.
+    mutating func forgetDevice() {
+        self.attached = nil
+        self.applied = nil
+    }
+
+    /// Returns whether the machine was surveyed. If that fails, the kernel keeps its state, and the next check tries again.
+    private mutating func refreshSurvey(for input: NodeInput) throws(KernelError) -> Bool {
+        let last: Survey? = self.survey
+        let device: UInt32? = self.attached
+        let hasEvent: Bool? = self.changes?.contain { event in
+            guard let last else { return true }
+            return last.watchlist.needsSurvey(after: event, facts: [last.ipv4, last.ipv6].compactMap(\.self), device: device)
+        }
+        if hasEvent ?? true { self.survey?.isCurrent = false }
+        if let survey, survey.isCurrent, survey.assignment == input.assignment, survey.side == input.side { return false }
+        let watchlist = Watchlist(input)
+        let reading = try HostSurvey(
+            input, watching: watchlist, device: try Interface.named(NodeNetworkSettings.interface)?.index)
+        var ipv6: HostFacts?
+        if let assignment = input.assignment.ipv6, Self.kernelHasIPv6 {
+            ipv6 = try reading.facts(for: assignment).remembering(last?.ipv6)
+        }
+        self.survey = Survey(
+            assignment: input.assignment, side: input.side, watchlist: watchlist,
+            ipv4: try reading.facts(for: input.assignment).remembering(last?.ipv4), ipv6: ipv6)
+        return true
+    }
+
+    private mutating func apply(_ state: KernelState, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
+        let name: String = NodeNetworkSettings.interface
+        let index: UInt32? = try Interface.named(name)?.index
+        // A device that works already keeps its address. Its routes give way to the host's networks.
+        if index == nil || state.input.isOrdinaryNode, let problem = state.ipv4.plan.problem { throw KernelError(problem) }
+        // The filter comes first, so that no packet passes without it.
+        let hasNewTable: Bool = try self.kernel.enforce(state.ruleset)
+        if index == nil || index != self.attached { opened = try TUN.open(name) }
+        guard let interface = try Interface.named(name) else { throw KernelError("another program has deleted \(name)") }
+        self.attached = interface.index
+        let ipv6Problem: String? = try NodeKernel.route(state, through: interface)
+        var applied = Applied(state: state, ipv6Problem: ipv6Problem, forwarding: Forwarding(state.ipv4.plan))
+        for case let family? in [state.ipv4, applied.ipv6] {
+            // The lookup fails if there is no route.
+            applied.misrouted.merge(RoutingPlan.misrouted(family, device: interface.index) { try? Route.lookUp($0, $1) }) { $1 }
+            guard hasNewTable, state.input.isRemote else { continue }
+            // Without conntrack's netlink module, such a flow recovers when it has paused for 30 s.
+            try? Conntrack.forgetDatagramFlows(
+                family.plan.family, where: family.list.isStale(ownAddresses: family.plan.ownAddresses))
+        }
+        return applied
+    }
+}

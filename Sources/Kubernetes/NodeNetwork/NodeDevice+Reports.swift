@@ -1,0 +1,111 @@
+import Addresses
+import AdminModel
+import Instruments
+import Netlink
+import Support
+import TunnelPackets
+
+/// What the device tells its daemon, `gotunnelctl routes` and the metrics.
+extension NodeDevice {
+    private var applied: NodeReconciler.Applied? { self.state.withLock { $0.applied } }
+
+    package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
+    package var isUp: Bool { self.applied != nil }
+    /// Whether a live upgrade is under way, during which no packet may take the LAN in place of a link.
+    package var isUpgrading: Bool { self.state.withLock { $0.isUpgrading } }
+    package var carriesIPv6: Bool { self.applied?.ipv6 != nil }
+
+    package var lans: LANs {
+        self.applied.map { LANs($0.plan.facts.networks, interfaceNames: $0.plan.facts.interfaceNames) } ?? LANs()
+    }
+
+    /// Where host-network pods listen, if the cluster opens those ports.
+    package var podPorts: [Int] { Set(self.applied?.state.input.podPorts.map(\.number) ?? []).sorted() }
+
+    /// For `status`; nil until the device is open.
+    package var offloadMode: String? {
+        let mode: OffloadMode? = self.packets.offloadMode
+        let isIneffective: Bool = mode == .gro && !self.state.withLock { $0.hasFlushTimeout }
+        return isIneffective ? OffloadMode.single.rawValue : mode?.rawValue
+    }
+
+    /// Whether packets reach this controller's address. The servers must know whose it is, and it must be neither the machine's
+    /// own nor its gateway's.
+    package func mayCarry(to address: IPAddress) -> Bool {
+        guard let plan = self.applied?.plan else { return false }
+        return plan.machines.contains(address) && !plan.localAddresses.contains(address)
+    }
+
+    /// On a controller: whether the guard lets the workers' packets leave for this address.
+    package func isInPrivateNetwork(_ address: IPAddress) -> Bool {
+        self.applied?.forwarding.network.contains { $0.contains(address) } ?? false
+    }
+
+    /// On a controller: whether that holds for every entry of `lan_hosts`.
+    package var reachesLANHosts: Bool { self.applied?.forwarding.reachesLANHosts ?? true }
+
+    /// Whether an ordinary Node's packets go to a controller of its LAN, because no server is linked.
+    package var usesLAN: Bool {
+        guard let plan = self.applied?.plan, case .inUse = plan.input.fallback else { return false }
+        return plan.fallback != nil
+    }
+
+    /// Whether a previous process has left the device, and other controllers to carry its packets until it is opened.
+    package var usesFallback: Bool {
+        guard let assignment = self.assignment else { return false }
+        return !assignment.fallbacks.isEmpty && !self.isUpgrading && NodeKernel.isAbandoned
+    }
+
+    /// Why some packets for other Nodes do not enter the device; nil if all do, or if there is no assignment.
+    package var problem: String? { self.state.withLock { $0.problem } }
+
+    /// Why the device is down, if waiting will not help.
+    package var failure: String? {
+        self.state.withLock { state in
+            switch state.outcome {
+            case .success?: nil
+            case .failure(let error)?: "\(error)"
+            case nil: state.isRefused ? state.absence : nil
+            }
+        }
+    }
+
+    package var rows: [RouteRow] {
+        let state: State = self.state.withLock { $0 }
+        func unavailable(_ reason: String, isRefused: Bool) -> [RouteRow] {
+            [RouteRow("nodes", via: nil, state: isRefused ? .refused : .offline, reason: reason)]
+        }
+        return switch state.outcome {
+        case .success(let applied)?: applied.rows + state.drops.rows(applied.state) + state.refused.rows
+        case .failure(let error)?: unavailable("\(error)", isRefused: true)
+        case nil: unavailable(state.absence, isRefused: state.isRefused)
+        }
+    }
+
+    package func observe(_ registry: MetricsRegistry) {
+        let gauge = registry.gauge("gotunnel_node_network_up", help: "1 if this machine has its node address, routes and filter.")
+        let misrouted = registry.gauge(
+            "gotunnel_node_network_broken_routes", help: "Ranges and Nodes that the kernel does not route into the device.")
+        let dropped = registry.counter(
+            "gotunnel_node_network_guard_drops_total", help: "Packets that were dropped because they would have left unencrypted."
+        )
+        _ = Self.counter(of: .init(transport: .tcp, number: 0), in: registry)
+        let offload = GaugeFamily(
+            "gotunnel_node_network_offload", help: "1 for the way in which this kernel takes an overlay's packets.", in: registry)
+        registry.onScrape { [unowned registry] in
+            offload.set(OffloadMode.allCases.map { ([("path", $0.rawValue)], $0.rawValue == self.offloadMode ? 1 : 0) })
+            gauge.set(self.isUp ? 1 : 0)
+            misrouted.set(Double(self.applied?.misrouted.count ?? 0))
+            dropped.increment(by: self.state.withLock { $0.drops.takeUncounted() })
+            for (port, count) in self.state.withLock({ $0.refused.takeUncounted() }) {
+                Self.counter(of: port, in: registry).increment(by: count)
+            }
+        }
+    }
+
+    private static func counter(of port: TransportPort, in registry: MetricsRegistry) -> MetricsRegistry.Counter {
+        registry.counter(
+            "gotunnel_node_network_refused_total", help: "Packets from workers that the filter has refused.",
+            labels: [("protocol", "\(port.transport)"), ("port", port.number == 0 ? "other" : "\(port.number)")])
+    }
+}

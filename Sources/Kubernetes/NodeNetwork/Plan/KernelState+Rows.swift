@@ -1,0 +1,133 @@
+import Addresses
+import AdminModel
+import Settings
+
+/// What `gotunnelctl routes` shows. A reason in a row that is `ok` is a side effect that the operator should know.
+extension KernelState.Family {
+    /// A CNI may have a route for every Node inside a listed range.
+    private static let keptRowLimit: Int = 16
+
+    func rows(misrouted: [CIDR: String] = [:]) -> [RouteRow] {
+        let plan: NodePlan = self.plan
+        let sideEffect: String? = plan.lackOfFallback ?? plan.overlapWithPods ?? plan.lackOfLinkMark
+        var rows: [RouteRow] = [RouteRow(plan.assignment.address, via: .local, reason: sideEffect)]
+        rows += plan.rangeRows(misrouted: misrouted)
+        if plan.family == .ipv4 { rows += plan.input.podPorts.map { RouteRow($0, via: .hostNetworkPod) } }
+        guard plan.input.isRemote else { return rows + plan.lanRows }
+        return rows + self.list.entries.flatMap(self.lanRows) + plan.nodeRows(misrouted: misrouted)
+    }
+
+    private func lanRows(of entry: TunnelList.Entry) -> [RouteRow] {
+        guard let host = entry.lanHost else { return [] }
+        let hasLastResort: Bool = self.plan.needsLastResort && self.plan.facts.defaultRoute == .missing
+        guard !entry.ranges.isEmpty, entry.way == .tunnel || hasLastResort else { return [RouteRow(host, via: .ownRoute)] }
+        let kept: [LANHost] = entry.keptRanges.prefix(Self.keptRowLimit).compactMap { LANHost($0, ports: host.ports) }
+        return [RouteRow(host, via: self.plan.assignment.gateway.map { .gateway($0) } ?? .servers)]
+            + kept.map { RouteRow($0, via: .ownRoute) }
+    }
+}
+
+extension RouteRow {
+    init(_ destination: some CustomStringConvertible, via: Via?, state: State = .ok, reason: String? = nil) {
+        self.init(destination: "\(destination)", kind: .nodeNetwork, via: via, state: state, reason: reason)
+    }
+}
+
+extension NodePlan {
+    fileprivate func rangeRows(misrouted: [CIDR: String]) -> [RouteRow] {
+        let exclusions: [CIDR] = self.exclusions
+        return self.claimedRanges.flatMap { range in
+            let routed: [CIDR] = range.subtracting(exclusions)
+            let failure: String? = routed.lazy.compactMap { misrouted[$0] }.first
+            let reason: String? = failure ?? self.fakeIPs ?? self.hiddenNetwork(in: routed)
+            let carried = RouteRow(range, via: .tunnel, state: failure == nil ? .ok : .offline, reason: reason)
+            return (routed.isEmpty ? [] : [carried]) + range.subtracting(routed).map(self.row(excluding:))
+        }
+    }
+
+    /// On a controller or an ordinary Node.
+    fileprivate var lanRows: [RouteRow] {
+        guard self.input.side == .server else { return self.assignment.lanHosts.map { RouteRow($0, via: .ownRoute) } }
+        let distant: [CIDR] = self.distantLANHosts
+        return self.assignment.lanHosts.map { host in
+            let reason: String =
+                "this controller forwards nothing there, because it has no route within a private network; "
+                + "if the host is in its network, run ip route add \(host.range) via ROUTER"
+            return RouteRow(host, via: .lan, reason: distant.contains(host.range) ? reason : nil)
+        }
+    }
+
+    fileprivate func nodeRows(misrouted: [CIDR: String]) -> [RouteRow] {
+        let links: [IPAddress] = self.input.links.addresses
+        return self.otherNodes.map { node in
+            guard !self.localAddresses.contains(node) else {
+                let reason = "it is this machine's own address or gateway, so that Node is out of reach"
+                return RouteRow(node, via: nil, state: .refused, reason: reason)
+            }
+            if let failure = misrouted[CIDR(node)] { return RouteRow(node, via: .tunnel, state: .offline, reason: failure) }
+            // At a link's address, the neighbour is the Node.
+            let hidesNeighbour: Bool = self.facts.networks.interface(onLinkWith: node) != nil && !links.contains(node)
+            let hidden = "it is also in this machine's LAN: the admitted ports reach the Node, not a neighbour with that address"
+            return RouteRow(node, via: .tunnel, reason: hidesNeighbour ? hidden : nil)
+        }
+    }
+
+    private func row(excluding range: CIDR) -> RouteRow {
+        if self.mayHaveNodes(in: range) {
+            return RouteRow(range, via: nil, state: .refused, reason: self.reason(forExcluding: range))
+        }
+        return RouteRow(
+            range, via: nil,
+            reason: "this part of node_cidr stays with this machine's own network; choose another node_cidr before it has Nodes")
+    }
+
+    private func hiddenNetwork(in routed: [CIDR]) -> String? {
+        self.routedNetworks.first { routed.contains(where: $0.overlaps) }.map {
+            "it hides this machine's own route to \($0), because Nodes have their addresses there; choose another node_cidr"
+        }
+    }
+
+    fileprivate var lackOfLinkMark: String? {
+        guard self.family == .ipv4, let priority = self.facts.otherRules.rivalForLinkMark else { return nil }
+        let mark = String(self.input.linkMark, radix: 16)
+        return
+            "the routing rule \(priority) of another program matches the mark 0x\(mark), so the links have none, and only their "
+            + "addresses keep them out of the tunnel; choose another client.kubernetes.mark"
+    }
+
+    private func reason(forExcluding range: CIDR) -> String {
+        guard !self.facts.networks.ranges.contains(where: range.overlaps) else {
+            return "this machine's own network takes precedence, so the Nodes in it are out of reach; choose another node_cidr"
+        }
+        return
+            "a server's address overlaps node_cidr here, as behind a proxy with fake IPs, so a Node with this address is out of "
+            + "reach; give the proxy another range, or choose another node_cidr"
+    }
+
+    private var fakeIPs: String? {
+        guard self.claimedRanges != self.assignment.ranges,
+            let link = self.input.links.addresses.first(where: RangeSet(self.assignment.ranges).contains)
+        else { return nil }
+        return "a server's name resolves to \(link), as behind a proxy with fake IPs, so only this part of node_cidr is routed. "
+            + "A site whose fake IP falls into it is out of reach; give the proxy another range, or choose another node_cidr"
+    }
+
+    fileprivate var lackOfFallback: String? {
+        guard self.input.side == .server, self.neighbouringController == nil, !self.assignment.fallbacks.isEmpty else {
+            return nil
+        }
+        return "no other controller is on this machine's subnet, so it reaches no worker "
+            + "\(self.family == .ipv6 ? "by IPv6 " : "")while its server is down"
+    }
+
+    fileprivate var overlapWithPods: String? {
+        let uplinks: [UInt32] = self.facts.networks.uplinks
+        let networks: [CIDR] = self.facts.networks.addresses.filter { uplinks.contains($0.interface) }.map(\.subnet)
+        for pool in self.assignment.podRanges {
+            guard let network = networks.filter(pool.overlaps).map(\.description).min() else { continue }
+            return "the CNI's pool \(pool) overlaps this machine's LAN \(network), so its pods may not reach that LAN, and a pod "
+                + "can get a neighbour's address; give the CNI another pool, or renumber the LAN"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,73 @@
+import Addresses
+import Settings
+import Support
+import TunnelWire
+
+/// What the cluster and the daemon contribute to a `KernelState`. `HostFacts` has the machine's part.
+package struct NodeInput: Sendable, Equatable {
+    package enum Side: Sendable, Equatable {
+        case server
+        case client(Links)
+    }
+
+    /// How a client reaches its servers.
+    package struct Links: Sendable, Equatable {
+        /// The servers' addresses and ports, or their names while those are not resolved here.
+        package var servers: Set<HostPort>
+        /// The same for the proxy.
+        package var proxies: Set<HostPort>
+        /// Whether it may link without a route to any of those, as a dialled worker does.
+        package var hasOtherWay: Bool
+
+        package init(servers: Set<HostPort> = [], proxies: Set<HostPort> = [], hasOtherWay: Bool = false) {
+            self.servers = servers
+            self.proxies = proxies
+            self.hasOtherWay = hasOtherWay
+        }
+
+        /// Those with an address. Sorted.
+        var endpoints: [HostPort] {
+            self.servers.union(self.proxies).compactMap { link in
+                link.address.flatMap { HostPort(host: .address($0), port: link.port) }
+            }
+            .sorted { $0.description < $1.description }.withoutDuplicates()
+        }
+
+        var addresses: [IPAddress] { self.endpoints.compactMap(\.address).withoutDuplicates() }
+    }
+
+    /// Whether packets may take the LAN, unencrypted, in place of the device.
+    package enum Fallback: Sendable, Equatable {
+        /// They do if no daemon has the device open.
+        case onStandby
+        /// An ordinary Node has no link to a server. Its device leads only to these workers, with which it has direct links.
+        case inUse(except: [NodeAddress])
+        /// During a live upgrade, packets are lost rather than sent unencrypted.
+        case suspended
+    }
+
+    var assignment: NodeAssignment
+    var side: Side
+    var intercept = InterceptSettings()
+    /// `allow_ports` of this machine's own file.
+    var ownPorts: [PortRange] = []
+    /// Where its host-network pods listen, if the cluster opens those ports.
+    var podPorts: [TransportPort] = []
+    var podRanges = OwnPodRanges()
+    var fallback: Fallback = .onStandby
+    /// Whether nftables has the statements for sockets.
+    var matchesSockets: Bool = true
+
+    var links: Links { if case .client(let links) = self.side { links } else { Links() } }
+
+    /// A Node beside the controllers. Its device leads only to the workers.
+    var isOrdinaryNode: Bool { self.side != .server && self.assignment.isHost }
+    /// A worker that reaches the other Nodes through the device.
+    var isRemote: Bool { self.side != .server && !self.assignment.isHost }
+
+    /// The mark with which nftables sends a worker's packet into the device.
+    var deviceMark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
+    var linkMark: UInt32 { LinkMark.value(self.intercept) }
+    /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
+    static let kubeProxyMark: UInt32 = 0x4000
+}

@@ -1,0 +1,132 @@
+import Addresses
+import Netlink
+import Settings
+import Support
+import TunnelWire
+
+/// One machine's part in the node network, in one address family. Pure.
+package struct NodePlan: Sendable {
+    let input: NodeInput
+    /// That of the input, or its counterpart in IPv6.
+    let assignment: NodeAssignment
+    let facts: HostFacts
+    /// `node_cidr`; behind a proxy with fake IPs, only the part that is in use.
+    let claimedRanges: [CIDR]
+    /// The assignment's `hosts` without virtual Nodes, whose InternalIP is a pod's address.
+    let machines: [IPAddress]
+    /// The machine's own addresses and its gateways.
+    let localAddresses: Set<IPAddress>
+
+    /// Where proxies such as sing-box and Clash take their fake IPs from by default.
+    private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
+
+    init(_ input: NodeInput, _ assignment: NodeAssignment, facts: HostFacts) {
+        self.input = input
+        self.assignment = assignment
+        self.facts = facts
+        // Such a proxy answers every name with a fake IP, so all of node_cidr would take half of the internet away.
+        let hasFakeIPs: Bool = input.links.addresses.contains(where: RangeSet(assignment.ranges + [Self.fakeIPs]).contains)
+        self.claimedRanges = hasFakeIPs && !assignment.usedRanges.isEmpty ? assignment.usedRanges : assignment.ranges
+        let pods = RangeSet(facts.specificRoutes.filter(\.leadsToPods).map(\.destination))
+        let certain = Set(assignment.controllers + [assignment.address])
+        self.machines = assignment.hosts.filter { certain.contains($0) || !pods.contains($0) }
+        self.localAddresses = facts.networks.gateways.union(facts.networks.addresses.map(\.address))
+    }
+
+    var family: AddressFamily { AddressFamily(self.assignment.address) }
+    var tables: NodeRouteTables { NodeRouteTables(self.input.intercept) }
+
+    /// Why the machine cannot have its address; nil if it can.
+    var problem: String? {
+        let address: IPAddress = self.assignment.address
+        guard self.input.isOrdinaryNode else {
+            return Self.overlap(of: CIDR(address), with: self.facts.networks).map { "the node address \($0)" }
+        }
+        return self.facts.networks.has(address)
+            ? nil : "this machine does not have \(address); join with an invitation from gotunnelctl invite --replace --node-ip"
+    }
+
+    /// Nil if the range is clear of the host's networks.
+    package static func overlap(of range: CIDR, with host: HostNetworks) -> String? {
+        host.ranges.filter(range.overlaps).min { $0.length < $1.length }.map {
+            "\(range) overlaps this machine's network \($0); choose another node_cidr"
+        }
+    }
+
+    // MARK: Addresses
+
+    /// Flannel and Calico look for the interface that has the InternalIP, and must go on finding an ordinary Node's own. Cilium
+    /// instead ignores a device without an address, and would neither masquerade on it nor serve NodePorts.
+    var deviceAddress: IPAddress? {
+        guard self.family == .ipv4 else { return self.input.isRemote ? self.assignment.address : nil }
+        return self.input.isOrdinaryNode && !self.facts.hasCilium ? nil : self.assignment.address
+    }
+
+    /// The source of a server's own packets. Calico drops tunnelled packets from any other address than a Node's.
+    var source: IPAddress {
+        self.assignment.internalIP.flatMap { self.facts.networks.has($0) ? $0 : nil } ?? self.assignment.address
+    }
+
+    /// Those at which the other Nodes know this one.
+    var ownAddresses: [IPAddress] { ([self.assignment.address, self.source] + self.assignment.aliases).withoutDuplicates() }
+
+    /// What this machine's filter admits besides the usual ports.
+    var allowedPorts: [PortRange] { self.input.assignment.clusterPorts + self.input.ownPorts }
+
+    // MARK: node_cidr
+
+    /// The parts of `node_cidr` to which the machine has routes of its own, as through a VPN. A CNI's routes are to single Nodes.
+    var routedNetworks: [CIDR] {
+        self.facts.specificRoutes.filter { !$0.leadsToPods && !$0.interfaces.isEmpty }.map(\.destination).filter { network in
+            network != CIDR(network.network) && self.claimedRanges.contains { $0 != network && $0.contains(network) }
+        }
+    }
+
+    /// What stays outside the device although it is in `node_cidr`.
+    var exclusions: [CIDR] {
+        let vacant: [CIDR] = self.routedNetworks.filter { !self.mayHaveNodes(in: $0) }
+        return Array(self.facts.networks.ranges) + vacant + self.input.links.addresses.map { CIDR($0) }
+    }
+
+    func mayHaveNodes(in range: CIDR) -> Bool {
+        let used: [CIDR] = self.assignment.usedRanges
+        return used.isEmpty || used.contains(where: range.overlaps) || self.assignment.hosts.contains(where: range.contains)
+    }
+
+    /// The part of `node_cidr` that enters the device.
+    var ranges: [CIDR] {
+        let exclusions: [CIDR] = self.exclusions
+        return self.claimedRanges.flatMap { $0.subtracting(exclusions) }
+    }
+
+    /// The Nodes outside `node_cidr`.
+    var otherNodes: [IPAddress] {
+        let claimed = RangeSet(self.claimedRanges)
+        return self.machines.filter { !claimed.contains($0) }
+    }
+
+    // MARK: Without a route
+
+    /// The controller that can carry the packets of a server or an ordinary Node while its device has no carrier.
+    var neighbouringController: (address: IPAddress, interface: UInt32)? {
+        self.assignment.fallbacks.lazy.filter { !self.facts.networks.has($0) }
+            .compactMap { address in self.facts.networks.interface(onLinkWith: address).map { (address, $0) } }.first
+    }
+
+    var fallback: (address: IPAddress, interface: UInt32)? {
+        self.input.fallback == .suspended ? nil : self.neighbouringController
+    }
+
+    /// A program's connection to a Service must find some route before kube-proxy can rewrite its destination. While the uplink is
+    /// down, programs must see that they have none: a socket would keep the node address as its source.
+    var needsLastResort: Bool { self.input.isRemote && self.facts.connectivity == .online && self.facts.defaultRoute != .present }
+
+    /// `rp_filter` drops a reply to a pod unless it finds a route to the source. Behind `unreachable default` it finds one only by
+    /// the reply's mark. A rule without a mark would also take connections that come in from a listed address.
+    ///
+    /// A rival's rule would send the marked replies out by an uplink, unencrypted.
+    var marksReplies: Bool {
+        let isBlocked: Bool = self.family == .ipv4 && self.facts.defaultRoute == .blocked
+        return self.input.isRemote && isBlocked && !self.facts.otherRules.hasRivalForDeviceMark
+    }
+}

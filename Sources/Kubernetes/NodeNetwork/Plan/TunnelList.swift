@@ -1,0 +1,145 @@
+import Addresses
+import Netlink
+import Settings
+
+/// The one answer to "does this enter the tunnel?", in one address family. Routes, routing rules, marks, the guard and the rows of
+/// `gotunnelctl routes` are all printed from it. Pure.
+struct TunnelList: Sendable {
+    enum Reason: Sendable, Equatable {
+        case nodeCIDR
+        /// Every Node admits these ports.
+        case allNodes
+        /// These Nodes admit further ports.
+        case someNodes
+        /// Only the default route would lead to these private addresses, so the other ports have nothing to lose.
+        case unreachableNodes
+        /// These Nodes are also gateways of the machine. Only what has the node address already enters the device.
+        case routers
+        case lanHost(LANHost)
+    }
+
+    enum Selection: Sendable, Equatable {
+        case everything
+        case only([Traffic])
+    }
+
+    enum Way: Sendable {
+        case tunnel
+        /// New connections take the tunnel only if the machine has no route at all.
+        case defaultRoute
+    }
+
+    struct Entry: Sendable {
+        let reason: Reason
+        let ranges: [CIDR]
+        let selection: Selection
+        var way: Way = .tunnel
+        /// Further parts of the entry, which keep a specific route of the machine's own.
+        var keptRanges: [CIDR] = []
+
+        /// Each rule matches a part of the selection.
+        var matches: [Ruleset.Rule] { if case .only(let traffic) = self.selection { traffic.map(\.match) } else { [[]] } }
+
+        var traffic: [Traffic] { if case .only(let traffic) = self.selection { traffic } else { [] } }
+
+        var lanHost: LANHost? { if case .lanHost(let host) = self.reason { host } else { nil } }
+    }
+
+    /// A packet belongs in the tunnel if any entry selects it. None is empty.
+    let entries: [Entry]
+    /// The addresses and ports of the links, where an entry has that address. The machine's own connections there keep their
+    /// route, so that no setting can keep it from linking.
+    let exemptEndpoints: [HostPort]
+    /// The same for any address: a proxy on this machine resolves these servers' names by itself.
+    let exemptPorts: [Int]
+
+    init(_ plan: NodePlan) {
+        var entries: [Entry] = [Entry(reason: .nodeCIDR, ranges: plan.ranges, selection: .everything)]
+        if plan.input.isRemote { entries += Self.nodes(of: plan) + Self.lanHosts(of: plan) }
+        self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }
+        let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
+        let links: NodeInput.Links = plan.input.links
+        self.exemptEndpoints = links.endpoints.filter { $0.address.map(listed.contains) ?? false }
+        let hasLocalProxy: Bool = links.proxies.compactMap(\.address).contains { $0.isLoopback || plan.facts.networks.has($0) }
+        self.exemptPorts = hasLocalProxy ? Set(links.servers.filter { $0.address == nil }.map(\.port)).sorted() : []
+    }
+
+    func ranges(_ reason: Reason) -> [CIDR] { self.entries.filter { $0.reason == reason }.flatMap(\.ranges) }
+
+    /// The entries for which only conntrack can tell a new connection from a reply to one that came in by the machine's network.
+    var steered: [Entry] { self.entries.filter { $0.reason != .nodeCIDR } }
+
+    private static func nodes(of plan: NodePlan) -> [Entry] {
+        let candidates: [IPAddress] = plan.otherNodes
+        let nodes: [IPAddress] = candidates.filter { !plan.localAddresses.contains($0) }
+        let routers: [IPAddress] = candidates.filter { plan.localAddresses.contains($0) && !plan.facts.networks.has($0) }
+        func entry(_ reason: Reason, _ addresses: [IPAddress], _ selection: Selection) -> Entry {
+            Entry(reason: reason, ranges: addresses.map { CIDR($0) }, selection: selection)
+        }
+        let byPorts: [Set<PortRange>: [IPAddress]] = Dictionary(grouping: nodes) { plan.assignment.hostPorts[$0] ?? [] }
+        let particular: [Entry] = byPorts.filter { !$0.key.isEmpty }.map { entry(.someNodes, $1, .only(Traffic.of($0))) }
+        return [
+            entry(.unreachableNodes, Self.unreachable(among: nodes, plan), .everything),
+            entry(.allNodes, nodes, .only(AdmittedTraffic.usual + Traffic.of(plan.assignment.clusterPorts))),
+            entry(.routers, routers, .only([])),
+        ] + particular.sorted { CIDR.precedes($0.ranges[0], $1.ranges[0]) }
+    }
+
+    /// A worker must not lose what it reached before it joined. The admitted ports enter the tunnel either way, so in doubt a Node
+    /// counts as reachable: before the uplink has been up, and if a link is dialled at some Node's private address.
+    private static func unreachable(among nodes: [IPAddress], _ plan: NodePlan) -> [IPAddress] {
+        let privateHosts = Set(plan.assignment.hosts.filter(\.isPrivateOrUniqueLocal))
+        guard plan.facts.connectivity != .neverOnline, privateHosts.isDisjoint(with: plan.input.links.addresses) else {
+            return []
+        }
+        let routed = RangeSet(plan.facts.specificRoutes.map(\.destination))
+        return nodes.filter { privateHosts.contains($0) && !routed.contains($0) }
+    }
+
+    /// A Node has a filter of its own, even if it lies in a listed range.
+    private static func lanHosts(of plan: NodePlan) -> [Entry] {
+        let addresses: [IPAddress] = plan.machines + plan.facts.networks.addresses.map(\.address)
+        let excluded: [CIDR] = plan.assignment.ranges + addresses.map { CIDR($0) }
+        let routed = RangeSet(plan.facts.specificRoutes.map(\.destination))
+        let isBesideControllers: Bool = Self.linksOnlyWithinTheirNetwork(plan)
+        return plan.assignment.lanHosts.map { host in
+            let parts: [CIDR] = host.range.subtracting(excluded)
+            return Entry(
+                reason: .lanHost(host), ranges: parts.flatMap { $0.subtracting(routed.intersection($0)) },
+                selection: .only(Traffic.of(host.ports)),
+                way: host.range.network.isPrivate && !isBesideControllers ? .tunnel : .defaultRoute,
+                keptRanges: parts.flatMap(routed.intersection))
+        }
+    }
+
+    /// Such a worker's default route evidently leads into the controllers' network. One private address among public ones would
+    /// prove nothing, because it may never have answered.
+    private static func linksOnlyWithinTheirNetwork(_ plan: NodePlan) -> Bool {
+        let links: NodeInput.Links = plan.input.links
+        let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
+        let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
+        return links.proxies.isEmpty && arePrivate && links.addresses.contains(where: network.contains)
+    }
+}
+
+extension TunnelList {
+    /// Returns the test for a UDP flow that NAT has given the source for another way than the list's. The flow would stay dead.
+    func isStale(ownAddresses: [IPAddress]) -> (Conntrack.DatagramFlow) -> Bool {
+        let kept = RangeSet(self.entries.flatMap(\.keptRanges))
+        let carried: [(ranges: RangeSet, entry: Entry)] = self.entries.filter { $0.way == .tunnel }.map {
+            (RangeSet($0.ranges), $0)
+        }
+        return { flow in
+            if ownAddresses.contains(flow.source) { return kept.contains(flow.destination) }
+            // An answer shows that the flow has a way, which it keeps.
+            return !flow.isAnswered
+                && carried.contains { $0.ranges.contains(flow.destination) && $0.entry.selects(udpPort: flow.port) }
+        }
+    }
+}
+
+extension TunnelList.Entry {
+    fileprivate func selects(udpPort port: Int) -> Bool {
+        self.selection == .everything || self.traffic.contains { $0.transport == .udp && $0.ports?.contains(port) ?? true }
+    }
+}

@@ -1,0 +1,99 @@
+import Netlink
+
+/// The filter: what workers may reach on this machine, and through it. Every chain ends by refusing what it has not admitted.
+///
+/// A port is always judged as the worker has named it, and never by what DNAT has made of it.
+extension NodeRules {
+    /// The filter counts these by port.
+    static let refusedTransports: [Statement.Transport] = [.tcp, .udp]
+    private static let refuse = Statement.goto("refuse")
+
+    static func refusedPorts(_ transport: Statement.Transport) -> Ruleset.NamedSet {
+        .init(countingPorts: "refused_\(transport)")
+    }
+
+    mutating func addFilter() {
+        // A controller admits these whether it forwards to the address or has it, as it may have a virtual one.
+        let lanHosts: [Ruleset.Rule] = self.lanHostMatches.map { $0 + [.accept] }
+        self.addRefusal()
+        self.addPorts(lanHosts: lanHosts)
+        self.addInput()
+        self.addForwarding(lanHosts: lanHosts)
+    }
+
+    private var onlyFromDevice: Ruleset.Rule { [.otherInputInterface(than: self.device), .return] }
+
+    /// Replies, and all that comes from controllers and ordinary Nodes. A server's device delivers only the packets of workers.
+    private var trusted: [Ruleset.Rule] {
+        let hosts: [Ruleset.Rule] = self.input.side == .server ? [] : self.each { [[.source(in: $0.hosts), .accept]] }
+        return [[.established, .accept]] + hosts
+    }
+
+    private var allowed: [Traffic] { Traffic.of(self.families[0].plan.allowedPorts) }
+
+    private mutating func addPorts(lanHosts: [Ruleset.Rule]) {
+        let admitted: [Traffic] = AdmittedTraffic.usual + self.allowed
+        self.add(.init("original_ports", admitted.map { $0.originalMatch + [.accept] } + [[Self.refuse]]))
+        var rules: [Ruleset.Rule] = self.trusted
+        rules.append([.destinationNAT, .goto("original_ports")])
+        rules += admitted.map { $0.match + [.accept] } + lanHosts
+        rules.append([.untracked, .transport(.tcp), .tcpAcknowledgement, .accept])
+        self.add(.init("from_workers", rules + [[Self.refuse]]))
+    }
+
+    private mutating func addInput() {
+        var rules: [Ruleset.Rule] = [self.onlyFromDevice, [.established, .accept]]
+        // A connection outlasts conntrack's memory of it.
+        if self.input.matchesSockets { rules.append([.transport(.tcp), .tcpAcknowledgement, .boundSocket, .accept]) }
+        for port in self.input.podPorts {
+            let listening: Ruleset.Rule = Traffic(port.transport, port.number...port.number).match + [.accept]
+            rules += self.each { [[.destination(in: $0.own)] + listening] }
+        }
+        rules.append([.goto("from_workers")])
+        if self.input.assignment.opensPodPorts {
+            // Only after DNAT is it known whether a port leads to a pod.
+            self.add(.init("input", .filter, .input, priority: -10, rules))
+        } else {
+            self.add(.init("prerouting", .filter, .prerouting, priority: -150, rules))
+        }
+    }
+
+    /// Servers deliver only packets for Nodes, so another destination comes from DNAT, by netfilter or by a CNI's eBPF.
+    private mutating func addForwarding(lanHosts: [Ruleset.Rule]) {
+        var rules: [Ruleset.Rule] = self.neighbourRules + self.detourRules + [self.onlyFromDevice] + self.trusted
+        rules += self.each { family in [family.hosts, family.nodes].map { [.destination(in: $0), .goto("from_workers")] } }
+        rules += self.outerInterfaces.map { [.outputInterface($0), .goto("not_to_pods")] }
+        rules += self.each { [[.destination(in: $0.pods), .accept]] }
+        rules += self.lookalikes.map { [.outputInterface($0), .goto("not_to_pods")] }
+        rules += PodInterfaces.patterns.map { [.outputInterface($0), .accept] }
+        self.add(.init("forward", .filter, .forward, priority: -10, rules + [[.goto("not_to_pods")]]))
+        // A NodePort may lead anywhere, and has kube-proxy's mark. The machine's own port forwarding needs `allow_ports`.
+        let service: Ruleset.Rule = [.markBits(.max, mask: NodeInput.kubeProxyMark), .goto("original_ports")]
+        let rewritten: [Ruleset.Rule] = ([service] + self.allowed.map { $0.originalMatch + [.accept] }).map {
+            [.destinationNAT] + $0
+        }
+        // That holds even if it leads to one of `lan_hosts`.
+        self.add(.init("not_to_pods", rewritten + [[.destinationNAT, Self.refuse]] + lanHosts + [[Self.refuse]]))
+    }
+
+    /// A neighbour that routes through a client's machine would be masqueraded as the worker. It may only use Services.
+    private var neighbourRules: [Ruleset.Rule] {
+        guard self.input.side != .server else { return [] }
+        return self.outerInterfaces.map {
+            [.outputInterface(self.device), .inputInterface($0), .notEstablished, .noDestinationNAT, .drop]
+        }
+    }
+
+    private mutating func addRefusal() {
+        // A reset would end a connection of which conntrack has only misjudged one segment.
+        var rules: [Ruleset.Rule] = [[.transport(.tcp), .tcpAcknowledgement, .drop]]
+        for transport in Self.refusedTransports {
+            let counted: Ruleset.NamedSet = Self.refusedPorts(transport)
+            // Counting has rules of its own, because a rule ends if the set is full.
+            rules.append([.transport(transport), .countOriginalDestinationPort(in: counted)])
+            rules.append([.untracked, .transport(transport), .countDestinationPort(in: counted)])
+            rules.append([.transport(transport), .reject(transport)])
+        }
+        self.add(.init("refuse", rules + [[.drop]]))
+    }
+}

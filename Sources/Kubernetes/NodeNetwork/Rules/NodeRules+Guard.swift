@@ -1,0 +1,93 @@
+import Addresses
+import Netlink
+import TunnelWire
+
+/// The guard: what belongs in the tunnel and is about to leave by another interface is counted and dropped.
+///
+/// It runs before NAT, which would forget a masqueraded connection whose interface has changed, and let it go on as a new one.
+extension NodeRules {
+    /// The guard counts each kind by destination.
+    enum Dropped: String, CaseIterable {
+        case overlay, other
+
+        func set(_ family: AddressFamily) -> Ruleset.NamedSet { .init(countingAddresses: "dropped_\(self.rawValue)", family) }
+    }
+
+    private static let leak = Statement.goto("leak")
+
+    mutating func addGuard() {
+        var rules: [Ruleset.Rule] = self.linkGuardRules + [self.device, "lo"].map { [.outputInterface($0), .return] }
+        for family in self.families {
+            if let controller = family.plan.fallback, let lan = family.plan.facts.interfaceNames[controller.interface] {
+                rules.append([.outputInterface(lan), .destination(in: family.nodes), .nextHop(in: family.hosts), .return])
+            }
+            rules.append([.destination(in: family.nodes), Self.leak])
+            if self.input.isRemote { rules += self.workerRules(family) }
+            if self.input.side == .server { rules += self.controllerRules(family) }
+        }
+        if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
+        self.add(.init("guard", .filter, .postrouting, priority: 0, rules))
+        self.addLeak()
+    }
+
+    private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 }
+
+    private func workerRules(_ family: Family) -> [Ruleset.Rule] {
+        // A CNI may announce an address that no server knows.
+        var rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { [.source(in: family.own)] + $0.match + [Self.leak] }
+        // A connection that began in the tunnel may have outlived its entry. At its first packet, NAT may yet choose another source.
+        let afterFirstPacket: [Ruleset.Rule] = [[.confirmed], [.transport(.tcp), .tcpAcknowledgement]]
+        for interface in self.outerInterfaces {
+            rules += afterFirstPacket.map {
+                [.outputInterface(interface), .answeredAt(family.own, isReply: false)] + $0 + [Self.leak]
+            }
+        }
+        rules += Self.exemptions(for: family.list.clearPaths(family.plan.facts), family.family)
+        let isListed = Statement.destination(in: family.listed)
+        return rules + [[isListed, .jump("listed")], [isListed, self.isMarked, Self.leak]]
+    }
+
+    /// A public entry of `lan_hosts` is meant to be reached over the internet. What kube-proxy sends on is the controller's own
+    /// traffic with other Nodes.
+    private func controllerRules(_ family: Family) -> [Ruleset.Rule] {
+        let lanHosts: [CIDR] = family.plan.assignment.lanHosts.map(\.range).filter(\.network.isPrivate)
+        var destinations: [Ruleset.NamedSet] = [family.hosts]
+        if !lanHosts.isEmpty { destinations.append(.init("private_lan_hosts", family.family, ranges: lanHosts)) }
+        return Self.exemptions(for: family.plan.privateNetwork, family.family)
+            + destinations.map { [.source(in: family.nodes), .destination(in: $0), .noDestinationNAT, Self.leak] }
+    }
+
+    private static func exemptions(for paths: [ClearPath], _ family: AddressFamily) -> [Ruleset.Rule] {
+        paths.enumerated().map { index, path in
+            let destinations = Ruleset.NamedSet("clear_\(index)", family, ranges: path.destinations)
+            let hops = Ruleset.NamedSet("clear_hops_\(index)", family, ranges: path.destinations + path.gateways.map { CIDR($0) })
+            return [.outputInterface(path.interface), .destination(in: destinations), .nextHop(in: hops), .return]
+        }
+    }
+
+    private mutating func addLeak() {
+        let families: [AddressFamily] = self.families.map(\.family) + (self.lacksIPv6 ? [.ipv6] : [])
+        var counting: [Ruleset.Rule] = []
+        for family in families {
+            counting += AdmittedTraffic.overlays.map { $0.match + [.countDestination(in: Dropped.overlay.set(family)), .drop] }
+            counting.append([.countDestination(in: Dropped.other.set(family)), .drop])
+        }
+        // A rule ends if its set is full.
+        let dropping: [Ruleset.Rule] = counting + [[.drop]]
+        // With br_netfilter, the hook also sees what other machines exchange over a bridge of this one, such as its VMs.
+        var rules: [Ruleset.Rule] = self.each { family in
+            let routers: [CIDR] = Set(family.plan.facts.routes.flatMap(\.gateways)).map { CIDR($0) }.sorted(by: CIDR.precedes)
+            return [[.outputBridge, .nextHopOutside(.init("routers", family.family, ranges: routers)), .return]]
+        }
+        // A packet for a pod stays on this machine, or passes the guard again inside the overlay.
+        for family in self.families where !family.plan.facts.otherRules.overlaySources.isEmpty {
+            rules.append([
+                .source(in: .init("overlay_sources", family.family, ranges: family.plan.facts.otherRules.overlaySources)),
+                .return,
+            ])
+        }
+        rules += self.lookalikes.flatMap { name in dropping.map { [.outputInterface(name)] + $0 } }
+        rules += PodInterfaces.patterns.map { [.outputInterface($0), .return] }
+        self.add(.init("leak", rules + dropping))
+    }
+}

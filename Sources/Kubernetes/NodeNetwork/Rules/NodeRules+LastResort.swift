@@ -1,0 +1,38 @@
+import Netlink
+
+/// The rules of a worker that has the route of last resort.
+extension NodeRules {
+    /// Of what takes that route, all but Nodes, Services and `lan_hosts` fail at once, as they did without it.
+    mutating func addLastResort() {
+        let entering: [Ruleset.Rule] = self.families.filter(\.plan.needsLastResort).map {
+            [.outputInterface(self.device), .family($0.family)]
+        }
+        guard !entering.isEmpty else { return }
+        // In the hook `output`, a packet still has the interface that it had before DNAT or interception.
+        var rules: [Ruleset.Rule] = [[.destinationNAT, .return], [.mark(self.input.intercept.mark), .return]]
+        rules += self.each {
+            [[.destination(in: $0.nodes), .return], [.source(in: $0.own), .destination(in: $0.hosts), .return]]
+        }
+        rules += self.each { Self.matches(of: $0) { $0.lanHost != nil } }.map { $0 + [.return] }
+        // Such a segment belongs to a connection that has lost its route, and that goes on when the route is back.
+        rules.append([.transport(.tcp), .tcpAcknowledgement, .drop])
+        rules += self.each { [[.destination(in: $0.hosts), .return]] }
+        // An ICMPv6 error would end a connection attempt only at its first retransmission.
+        rules += [[.family(.ipv6), .transport(.tcp), .reject(.tcp)], [.rejectAsUnrouted]]
+        self.add(.init("unrouted", rules))
+        self.add(.init("default_output", .filter, .output, priority: 0, entering.map { $0 + [.unanswered, .goto("unrouted")] }))
+        // Packets that conntrack knows are not masqueraded, and are none of the servers' business.
+        let own: [Ruleset.Rule] = self.each { [[.source(in: $0.own), .return]] }
+        self.add(.init("strays", .filter, .postrouting, priority: 120, own + entering.map { $0 + [.drop] }))
+    }
+
+    /// For the hook `forward`. A pod's connection that has lost the default route must wait for it. In the tunnel it would get
+    /// another source, and the other end would reset it. One that began in the tunnel has the mark.
+    var detourRules: [Ruleset.Rule] {
+        self.families.filter(\.plan.needsLastResort).map {
+            [.outputInterface(self.device), .destination(in: $0.listed), .transport(.tcp), .established, self.isUnmarked, .drop]
+        }
+    }
+
+    private var isUnmarked: Statement { .markBits(0, mask: self.input.deviceMark & ~NodeInput.kubeProxyMark) }
+}

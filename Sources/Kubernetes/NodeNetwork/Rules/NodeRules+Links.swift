@@ -1,0 +1,56 @@
+import Netlink
+
+/// The rules that keep a worker's links from depending on what they carry.
+///
+/// If a server's address is also a Service's, as behind the cluster's own ingress, kube-proxy sends the link to a pod. Such a SYN is
+/// dropped, and its destination is exempt from DNAT when TCP repeats it. Exempting every link would also bypass the NAT that one may
+/// need, such as a transparent proxy's.
+extension NodeRules {
+    private static let capture = Statement.goto("captured_link")
+
+    /// It matches a link's packets in the hook `output`.
+    private var isLink: Statement { self.input.matchesSockets ? .socketMark(self.input.linkMark) : .mark(self.input.linkMark) }
+
+    /// An ordinary Node reaches the controllers' pods without the tunnel.
+    private var exemptsLinksFromServices: Bool { self.input.matchesSockets && self.input.isRemote }
+
+    mutating func addLinkRules() {
+        guard self.input.matchesSockets else { return }
+        // The packet has its route by now. A firewall that chooses a provider or a VPN may pass over packets that have a mark.
+        self.add(
+            .init("link_unmark", .filter, .output, priority: -400, [[.mark(self.input.linkMark), self.isLink, .setMark(0)]]))
+        guard self.exemptsLinksFromServices else { return }
+        var learning: [Ruleset.Rule] = []
+        var exempting: [Ruleset.Rule] = []
+        for family in self.families.map(\.family) {
+            let captured = Ruleset.NamedSet(learningAddresses: "captured", family)
+            learning.append([.family(family), .learnOriginalDestination(in: captured), .drop])
+            exempting.append([.destination(in: captured), self.isLink, .keepDestination(family)])
+        }
+        self.add(.init("captured_link", learning))
+        self.add(.init("link_nat", .nat, .output, priority: -110, exempting))
+        // Another program's DNAT than kube-proxy's shows only by the new route.
+        var routes: [Ruleset.Rule] = self.lookalikes.map { [.outputInterface($0), .return] }
+        routes += ([self.device] + PodInterfaces.overlays).map { [.outputInterface($0), Self.capture] }
+        self.add(.init("rewritten_link", routes))
+    }
+
+    /// For the hook `output`, after DNAT. No link passes them.
+    var linkOutputRules: [Ruleset.Rule] {
+        guard self.exemptsLinksFromServices else { return [[self.isLink, .return]] }
+        let opening: Ruleset.Rule = [.unanswered, self.isLink]
+        // kube-proxy's mark shows a Service wherever its endpoint is.
+        let service: Ruleset.Rule = opening + [.destinationNAT, .markBits(.max, mask: NodeInput.kubeProxyMark), Self.capture]
+        // The guard cannot match sockets, so a SYN that it would have to judge gets its mark back.
+        let judged: [Statement] = [.destinationNAT] + self.families.map { .destination(in: $0.listed) }
+        return [service] + judged.map { opening + [$0, .mark(0), .setMark(self.input.linkMark)] } + [[self.isLink, .return]]
+    }
+
+    /// The guard's first rules. No link passes them.
+    var linkGuardRules: [Ruleset.Rule] {
+        guard self.input.isRemote else { return [] }
+        let hasMark = Statement.mark(self.input.linkMark)
+        let rewritten: Ruleset.Rule = [hasMark, .unanswered, .destinationNAT, .goto("rewritten_link")]
+        return (self.exemptsLinksFromServices ? [rewritten] : []) + [[hasMark, .return]]
+    }
+}

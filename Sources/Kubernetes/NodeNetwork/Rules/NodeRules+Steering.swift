@@ -1,0 +1,74 @@
+import Addresses
+import Netlink
+import Settings
+
+/// The rules that decide what enters a worker's device, where the routing rules cannot: a pod's connection, one to a Service, whose
+/// source was chosen for the ClusterIP, and a datagram.
+extension NodeRules {
+    private var mark: Statement { .mergeMark(self.input.deviceMark, keeping: NodeInput.kubeProxyMark) }
+    var isMarked: Statement { .markBits(self.input.deviceMark, mask: ~NodeInput.kubeProxyMark) }
+
+    mutating func addSteering() {
+        self.addListed()
+        let entry: [Ruleset.Rule] = self.each { family in
+            let kept: [CIDR] = family.list.entries.flatMap(\.keptRanges)
+            let ownRoute: Ruleset.Rule = [.destination(in: .init("own_routes", family.family, ranges: kept)), .return]
+            return (kept.isEmpty ? [] : [ownRoute]) + [
+                [.source(in: family.own), .return], [.destination(in: family.listed), .goto("listed")],
+            ]
+        }
+        let replies: [Ruleset.Rule] = self.families.filter(\.plan.marksReplies).map {
+            [.inputInterface(self.device), .source(in: $0.listed), .established, self.mark]
+        }
+        // After DNAT and IPVS. Interception comes later, and replaces the mark for the apiserver.
+        self.add(.init("output", .route, .output, priority: -95, self.linkOutputRules + entry))
+        self.add(.init("from_pods", .filter, .prerouting, priority: -95, replies + entry))
+        for family in self.families where family.family == .ipv6 { self.addReversePath(from: family.listed) }
+    }
+
+    /// The chain `listed` marks a packet if it belongs in the tunnel. The guard runs it too.
+    private mutating func addListed() {
+        let belongs: Ruleset.Rule = [self.mark, .return]
+        // A connection keeps the way on which it began.
+        var rules: [Ruleset.Rule] = self.each { family in [false, true].map { [.answeredAt(family.own, isReply: $0)] + belongs } }
+        rules.append([.established, .return])
+        // Conntrack takes a connection for new that is older than itself, such as the SSH session in which join runs.
+        rules.append([.ownPacket, .transport(.tcp), .tcpAcknowledgement, .return])
+        rules += self.linksDependencies.map { [.ownPacket] + $0 + [.return] }
+        // A neighbour that routes through this machine keeps its way, because it may use only Services.
+        rules += self.outerInterfaces.map { [.inputInterface($0), .noDestinationNAT, .return] }
+        rules += self.each { Self.matches(of: $0) { $0.way == .tunnel } }.map { $0 + belongs }
+        self.add(.init("listed", rules))
+    }
+
+    /// Each rule matches a part of an entry of the list.
+    static func matches(of family: Family, where isWanted: (TunnelList.Entry) -> Bool) -> [Ruleset.Rule] {
+        family.list.steered.enumerated().filter { isWanted($1) }.flatMap { index, entry in
+            let set = Ruleset.NamedSet("entry_\(index)", family.family, ranges: entry.ranges + entry.keptRanges)
+            return entry.matches.map { [.destination(in: set)] + $0 }
+        }
+    }
+
+    /// The counterpart of the routing rules that exempt DNS and the links' addresses. A query for the cluster's DNS is not exempt.
+    private var linksDependencies: [Ruleset.Rule] {
+        let dns: ClosedRange<Int> = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
+        let ports: [Traffic] =
+            [Traffic(.udp, dns), Traffic(.tcp, dns)] + self.families[0].list.exemptPorts.map { Traffic(.tcp, $0...$0) }
+        let endpoints: [Ruleset.Rule] = self.families.filter { !$0.list.exemptEndpoints.isEmpty }.map {
+            [.transport(.tcp), .destination(in: .init("links", $0.family, endpoints: $0.list.exemptEndpoints))]
+        }
+        return ports.map { $0.match + [.noDestinationNAT] } + endpoints
+    }
+
+    /// firewalld's `IPv6_rpfilter` asks the routing rules for the way back, at priority 10. By then NAT may have replaced the node
+    /// address, which leads into the device. So the packet has the mark that does the same, for just that long.
+    private mutating func addReversePath(from hosts: Ruleset.NamedSet) {
+        let kept: UInt32 = NodeInput.kubeProxyMark
+        func rule(changing old: UInt32, to new: UInt32) -> Ruleset.Rule {
+            [.inputInterface(self.device), .source(in: hosts), .markBits(old, mask: ~kept), .mergeMark(new, keeping: kept)]
+        }
+        self.add(.init("before_rpfilter", .filter, .prerouting, priority: -1, [rule(changing: 0, to: self.input.deviceMark)]))
+        let unmarking: [Ruleset.Rule] = [[.destination(in: hosts), .return], rule(changing: self.input.deviceMark, to: 0)]
+        self.add(.init("after_rpfilter", .filter, .prerouting, priority: 11, unmarking))
+    }
+}

@@ -1,0 +1,131 @@
+import Addresses
+import Netlink
+import Settings
+import TunnelWire
+
+/// The nftables ruleset of the node network: what workers may reach, what enters the device, and with which source.
+///
+/// Interfaces are named, never numbered: a saved ruleset must load at boot, before they exist.
+struct NodeRules {
+    /// The decisions for one address family, and the sets that several chains share.
+    struct Family {
+        let plan: NodePlan
+        let list: TunnelList
+        /// The addresses at which the other Nodes know this one.
+        let own: Ruleset.NamedSet
+        /// The controllers and ordinary Nodes.
+        let hosts: Ruleset.NamedSet
+        /// `node_cidr`.
+        let nodes: Ruleset.NamedSet
+        let pods: Ruleset.NamedSet
+        /// On a worker: every other address of the list.
+        let listed: Ruleset.NamedSet
+
+        var family: AddressFamily { self.plan.family }
+
+        init(_ state: KernelState.Family) {
+            let family: AddressFamily = state.plan.family
+            self.plan = state.plan
+            self.list = state.list
+            self.own = .init("own", family, ranges: state.plan.ownAddresses.map { CIDR($0) })
+            self.hosts = .init("hosts", family, ranges: state.plan.machines.map { CIDR($0) })
+            self.nodes = .init("nodes", family, ranges: state.list.ranges(.nodeCIDR))
+            self.pods = .init("pods", family, ranges: state.plan.knownPodRanges)
+            // The other entries for Nodes repeat addresses of `allNodes`.
+            let distinct: [TunnelList.Entry] = state.list.entries.filter { $0.reason == .allNodes || $0.lanHost != nil }
+            self.listed = .init("listed", family, ranges: distinct.flatMap { $0.ranges + $0.keptRanges })
+        }
+    }
+
+    static let table = "gotunnel_nodes"
+
+    private(set) var ruleset = Ruleset(table: Self.table)
+    let input: NodeInput
+    let device: String = NodeNetworkSettings.interface
+    /// IPv4 comes first.
+    let families: [Family]
+
+    init(_ input: NodeInput, _ families: [KernelState.Family]) {
+        self.input = input
+        self.families = families.map(Family.init)
+        self.addFilter()
+        self.addSourceNAT()
+        self.addAnnouncedAddresses()
+        self.addGuard()
+        if input.side == .server {
+            self.addUntrackedPaths()
+            self.addAliases()
+            self.addGateway()
+        } else {
+            self.addLinkRules()
+        }
+        if input.isRemote {
+            self.addSteering()
+            self.addLastResort()
+        }
+    }
+
+    /// Also adds the sets that its rules name.
+    mutating func add(_ chain: Ruleset.Chain) {
+        self.ruleset.chains.append(chain)
+        for set in chain.rules.joined().compactMap(\.set) where !self.ruleset.sets.contains(where: { $0.name == set.name }) {
+            self.ruleset.sets.append(set)
+        }
+    }
+
+    func each(_ rules: (Family) -> [Ruleset.Rule]) -> [Ruleset.Rule] { self.families.flatMap(rules) }
+
+    /// An ordinary Node's LAN counts even without a router.
+    var outerInterfaces: [String] {
+        let names: [String] = self.families.map(\.plan).flatMap { plan in
+            plan.facts.outerInterfaces
+                + [plan.neighbouringController.flatMap { plan.facts.interfaceNames[$0.interface] }].compactMap(\.self)
+        }
+        return Set(names).sorted()
+    }
+
+    var lookalikes: [String] { self.families[0].plan.facts.interfaceNames.values.filter(PodInterfaces.isLookalike).sorted() }
+
+    /// No other source than this machine's would get a reply.
+    private mutating func addSourceNAT() {
+        var early: [Ruleset.Rule] = []
+        var late: [Ruleset.Rule] = []
+        for family in self.families {
+            let match: Ruleset.Rule = [.outputInterface(self.device), .family(family.family)]
+            if self.input.isOrdinaryNode || family.plan.deviceAddress == nil {
+                early.append(match + [.sourceNAT(family.plan.assignment.address)])
+            } else {
+                late += [[.outputInterface(self.device), .source(in: family.own), .return], match + [.masquerade]]
+            }
+        }
+        if self.input.isRemote {
+            // A UDP socket that was connected by the route of last resort keeps the node address when the real route comes.
+            for interface in self.outerInterfaces {
+                late += self.each { [[.outputInterface(interface), .source(in: $0.own), .transport(.udp), .masquerade]] }
+            }
+        }
+        // Before kube-proxy and the CNI. On a device without an address, their masquerading would take any interface's.
+        if !early.isEmpty { self.add(.init("source_nat", .nat, .postrouting, priority: 90, early)) }
+        if !late.isEmpty { self.add(.init("postrouting", .nat, .postrouting, priority: 110, late)) }
+    }
+
+    /// An overlay that is sent to another address of a Node gets the address by which the tunnel knows that Node. All other rules
+    /// then see the usual case. DNAT would miss the flows that conntrack knows already, and those that it does not track.
+    private mutating func addAnnouncedAddresses() {
+        let ipv4: Family = self.families[0]
+        guard !self.input.assignment.announced.isEmpty else { return }
+        let carried = RangeSet(ipv4.list.ranges(.nodeCIDR) + ipv4.list.ranges(.allNodes))
+        let translations: [IPAddress: IPAddress] = self.input.assignment.announced.filter { announced, node in
+            carried.contains(node) && node != self.input.assignment.address && !ipv4.plan.facts.networks.has(announced)
+        }
+        let map = Ruleset.NamedSet("announced", ipv4Translations: translations)
+        var rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [.translateDestination(by: map)] }
+        // The kernel corrects the outer checksum wrongly while the inner one is pending, unless the packet is yet to be segmented.
+        for overlay in AdmittedTraffic.overlays where overlay.transport == .udp {
+            rules += [ipv4.nodes, ipv4.listed].map {
+                overlay.match + [.destination(in: $0), .ipv4Length(atMost: 1_500), .clearUDPChecksum]
+            }
+        }
+        self.add(.init("announced", .route, .output, priority: -310, rules))
+    }
+}

@@ -1,0 +1,88 @@
+import Addresses
+import Foundation
+import Settings
+import Testing
+
+@testable import Netlink
+@testable import NodeNetwork
+
+/// The texts in `Tests/Golden/kernel-state` let a review see what a change does to the kernel. `GOTUNNEL_RECORD=1` rewrites them.
+@Suite struct KernelStateTests {
+    enum Host: String, CaseIterable {
+        case plainWorker = "plain-worker"
+        /// It has a public Node, one LAN host and no default route.
+        case crowdedWorker = "crowded-worker"
+        /// It also has a proxy and a route of its own in a listed range, and a Node announces another address.
+        case dualStackWorker = "dual-stack-worker-with-cilium"
+        case ordinaryNode = "ordinary-node"
+        case controller
+
+        var machine: Machine {
+            var machine = Machine()
+            switch self {
+            case .plainWorker: break
+            case .crowdedWorker:
+                machine.assignment.hosts.append(ip("203.0.113.12"))
+                machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
+                machine.routes.removeAll { $0.destination.isDefault }
+                machine.defaultRoute = .missing
+            case .dualStackWorker:
+                machine.assignment.isDualStack = true
+                machine.assignment.ipv6Hosts = [ip("10.0.0.11"): ip("2001:db8::11")]
+                machine.assignment.announced = [ip("203.0.113.11"): ip("10.0.0.11")]
+                machine.assignment.lanHosts = [lanHost("10.5.0.0/22", 8_080)]
+                machine.add("10.244.1.1", on: "cilium_host")
+                machine.route("10.5.1.0/24", via: "192.168.1.2")
+                machine.dial("203.0.113.11:443", proxy: "10.5.2.8:8080")
+            case .ordinaryNode: machine = .ordinaryNode
+            case .controller:
+                machine = .controller()
+                machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
+            }
+            machine.assignment.opensPodPorts = true
+            return machine
+        }
+    }
+
+    @Test(arguments: Host.allCases) func aTypicalHostHasTheRecordedState(host: Host) throws {
+        let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        let file = tests.appending(path: "Golden/kernel-state/\(host.rawValue).txt")
+        let text = host.machine.state.text
+        if ProcessInfo.processInfo.environment["GOTUNNEL_RECORD"] != nil {
+            try text.write(to: file, atomically: true, encoding: .utf8)
+        }
+        let recorded = try String(contentsOf: file, encoding: .utf8)
+        #expect(text.split(separator: "\n").difference(from: recorded.split(separator: "\n")).map(\.self) == [])
+    }
+
+    @Test(arguments: Host.allCases) func aDestinationHasOneRouteIntoTheDevice(host: Host) {
+        let state = host.machine.state
+        for case let family? in [state.ipv4, state.ipv6] {
+            let routes = family.routing.routes.filter { $0.table != Route.mainTable && $0.interface == nil }
+            #expect(Set(routes.map(\.destination)).count == routes.count)
+        }
+    }
+
+    @Test(arguments: [Host.plainWorker, .crowdedWorker, .dualStackWorker]) func aLinkSkipsEveryTable(host: Host) throws {
+        let state = host.machine.state
+        for case let rules? in [state.ipv4.routing.rules, state.ipv6?.routing.rules] {
+            let forLinks = rules.filter { $0.mark == state.input.linkMark }
+            for lookup in rules where lookup.table != nil {
+                let isSkipped = forLinks.contains { exemption in
+                    guard case .goto(let target) = exemption.action else { return exemption.priority < lookup.priority }
+                    return exemption.priority < lookup.priority && lookup.priority < target
+                }
+                #expect(isSkipped, "\(lookup.text)")
+            }
+        }
+    }
+
+    @Test(arguments: [Machine.controller(), .ordinaryNode]) func aLiveUpgradeWithdrawsTheFallback(given: Machine) {
+        var machine = given
+        #expect(machine.state.ipv4.routing.routes.contains { !$0.gateways.isEmpty })
+        machine.input.fallback = .suspended
+        #expect(machine.state.ipv4.routing.routes.allSatisfy { $0.gateways.isEmpty })
+        #expect(machine.state.sysctls[.ignoreRoutesWithLinkDown] == 0)
+        #expect(machine.state.ipv4.rows().allSatisfy { $0.reason == nil })
+    }
+}

@@ -1,0 +1,106 @@
+import Addresses
+import Settings
+
+@testable import Netlink
+@testable import NodeNetwork
+
+func ip(_ text: String) -> IPAddress {
+    guard let address = IPAddress(text) else { preconditionFailure("\(text) is no address") }
+    return address
+}
+
+/// A range, or one address.
+func cidr(_ text: String) -> CIDR { CIDR(text) ?? CIDR(ip(text)) }
+
+func endpoint(_ text: String) -> HostPort {
+    guard let endpoint = HostPort(text) else { preconditionFailure("\(text) is no host and port") }
+    return endpoint
+}
+
+func lanHost(_ range: String, _ port: UInt16) -> LANHost {
+    guard let host = LANHost(cidr(range), ports: [PortRange(port...port)]) else {
+        preconditionFailure("\(range) cannot be listed")
+    }
+    return host
+}
+
+/// A machine in its cluster. It begins as a worker at home, whose controller has a private InternalIP and a public link port.
+struct Machine {
+    var input = NodeInput(
+        assignment: NodeAssignment(
+            address: ip("198.19.0.1"), ranges: [NodeNetworkSettings.defaultCIDR], hosts: [ip("10.0.0.11"), ip("198.19.255.254")]),
+        side: .client(NodeInput.Links(servers: [endpoint("203.0.113.11:17000")])))
+    var networks = HostNetworks()
+    var interfaceNames: [UInt32: String] = [:]
+    var routes: [HostFacts.OwnRoute] = []
+    var defaultRoute = HostFacts.DefaultRoute.present
+    var connectivity = HostFacts.Connectivity.online
+    var priorities = RulePriorities()
+
+    init(address: String = "192.168.1.10", gateway: String = "192.168.1.1") {
+        self.add(address, on: "eth0")
+        self.networks.gateways = [ip(gateway)]
+        self.route("0.0.0.0/0", via: gateway)
+    }
+
+    /// The first of two controllers, by default in an office.
+    static func controller(at address: String = "10.0.0.11", gateway: String = "10.0.0.1", peer: String = "10.0.0.12") -> Machine
+    {
+        var machine = Machine(address: address, gateway: gateway)
+        machine.input.side = .server
+        machine.assignment.address = ip("198.19.255.254")
+        machine.assignment.hosts = [address, peer, "198.19.255.253", "198.19.255.254"].map(ip)
+        machine.assignment.controllers = [address, peer].map(ip)
+        machine.assignment.internalIP = ip(address)
+        machine.assignment.fallbacks = [ip(peer)]
+        return machine
+    }
+
+    static var ordinaryNode: Machine {
+        var machine = Machine(address: "10.0.0.21", gateway: "10.0.0.1")
+        machine.assignment.address = ip("10.0.0.21")
+        machine.assignment.hosts.append(ip("10.0.0.21"))
+        machine.assignment.fallbacks = [ip("10.0.0.11")]
+        return machine
+    }
+
+    var assignment: NodeAssignment {
+        get { self.input.assignment }
+        set { self.input.assignment = newValue }
+    }
+
+    mutating func dial(_ servers: String..., proxy: String? = nil) {
+        self.input.side = .client(
+            NodeInput.Links(servers: Set(servers.map(endpoint)), proxies: proxy.map { [endpoint($0)] } ?? []))
+    }
+
+    mutating func add(_ address: String, length: Int = 24, on interface: String) {
+        let index = UInt32(self.interfaceNames.count + 2)
+        let subnet = CIDR(around: ip(address), length: length)
+        self.interfaceNames[index] = interface
+        self.networks.addresses.insert(.init(ip(address), subnet: subnet, interface: index))
+        self.routes.append(.init(destination: subnet, interfaces: [interface], gateways: []))
+    }
+
+    mutating func route(_ destination: String, via gateway: String? = nil, on interface: String = "eth0") {
+        self.routes.append(
+            .init(destination: cidr(destination), interfaces: [interface], gateways: gateway.map { [ip($0)] } ?? []))
+    }
+
+    func facts(_ family: AddressFamily = .ipv4) -> HostFacts {
+        HostFacts(
+            networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
+            routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
+            connectivity: self.connectivity,
+            otherRules: .init(
+                priorities: self.priorities, overlaySources: [], rivalForLinkMark: nil, hasRivalForDeviceMark: false))
+    }
+
+    var state: KernelState { KernelState(self.input, ipv4: self.facts(), ipv6: self.facts(.ipv6)) }
+    var plan: NodePlan { self.state.ipv4.plan }
+    var list: TunnelList { self.state.ipv4.list }
+
+    func destinations(in table: UInt32) -> [String] {
+        self.state.ipv4.routing.routes.filter { $0.table == table }.map(\.destination.description)
+    }
+}

@@ -1,0 +1,117 @@
+import Addresses
+import Settings
+import Testing
+
+@testable import Netlink
+@testable import NodeNetwork
+
+@Suite struct TunnelListTests {
+    private var machine = Machine()
+
+    private func lanEntry() throws -> TunnelList.Entry { try #require(self.machine.list.entries.first { $0.lanHost != nil }) }
+
+    @Test(
+        arguments: [
+            ("10.0.0.11", nil, "203.0.113.11", true), ("10.0.0.11", "10.0.0.0/8", "203.0.113.11", false),
+            ("10.0.0.11", nil, "10.0.0.11", false), ("203.0.113.1", nil, "203.0.113.11", false),
+        ] as [(String, String?, String, Bool)])
+    mutating func everyPortEntersOnlyForANodeThatWasOutOfReach(node: String, route: String?, link: String, entersWhole: Bool) {
+        self.machine.assignment.hosts = [ip(node)]
+        self.machine.dial("\(link):17000")
+        if let route { self.machine.route(route, via: "192.168.1.2") }
+        #expect(self.machine.destinations(in: 17_002).contains("\(node)/32") == entersWhole)
+        #expect(self.machine.list.ranges(.allNodes) == [cidr(node)])
+    }
+
+    @Test mutating func aWorkerNeverSteersItsOwnAddressOrGateway() {
+        self.machine.assignment.hosts += ["192.168.1.1", "192.168.1.10", "192.168.1.77"].map(ip)
+        #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "192.168.1.77"].map(cidr))
+        #expect(self.machine.list.ranges(.routers) == [cidr("192.168.1.1")])
+        #expect(
+            self.machine.state.ipv4.rows().filter { $0.state == .refused }.map(\.destination) == ["192.168.1.1", "192.168.1.10"])
+    }
+
+    @Test mutating func aPodsAddressIsNoMachineUnlessAControllerHasIt() {
+        self.machine.assignment.hosts += ["10.244.2.5", "10.244.2.11"].map(ip)
+        self.machine.assignment.controllers = [ip("10.244.2.11")]
+        self.machine.route("10.244.2.0/24", via: "10.244.2.0", on: "flannel.1")
+        #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "10.244.2.11"].map(cidr))
+    }
+
+    @Test mutating func aListedHostEntersWhateverTheUplinkAndTheCNIsPoolAre() throws {
+        self.machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
+        self.machine.assignment.podRanges = [cidr("10.0.0.0/8")]
+        for connectivity in [HostFacts.Connectivity.online, .offline, .neverOnline] {
+            for defaultRoute in [HostFacts.DefaultRoute.present, .blocked, .missing] {
+                self.machine.connectivity = connectivity
+                self.machine.defaultRoute = defaultRoute
+                #expect(try self.lanEntry().way == .tunnel)
+                #expect(self.machine.destinations(in: 17_004) == ["10.0.0.50/32"])
+            }
+        }
+    }
+
+    @Test mutating func aSpecificRouteStaysAndIsTheOnlyWayPastTheGuard() throws {
+        self.machine.assignment.lanHosts = [lanHost("10.5.0.0/23", 443)]
+        self.machine.route("10.5.1.0/24", via: "10.8.0.1", on: "tun0")
+        #expect(try self.lanEntry().ranges == [cidr("10.5.0.0/24")])
+        #expect(
+            self.machine.list.clearPaths(self.machine.facts())
+                == [ClearPath(interface: "tun0", destinations: [cidr("10.5.1.0/24")], gateways: [ip("10.8.0.1")])])
+    }
+
+    @Test(arguments: [
+        (["10.0.0.11:17000"], false), (["10.0.0.11:17000", "203.0.113.11:17000"], true),
+        (["10.0.0.11:17000", "c2.example.com:17000"], true), (["172.16.0.1:17000"], true),
+    ])
+    mutating func onlyLinksThatAreAllPrivateLeaveAListedHostToTheDefaultRoute(servers: [String], entersTunnel: Bool) throws {
+        self.machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
+        self.machine.input.side = .client(.init(servers: Set(servers.map(endpoint))))
+        #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
+    }
+
+    @Test mutating func aLinkIsExemptByAddressAndPortTogether() {
+        self.machine.assignment.lanHosts = [lanHost("10.0.0.0/16", 8_080)]
+        self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "10.0.5.8:8080")
+        #expect(self.machine.list.exemptEndpoints == [endpoint("10.0.5.8:8080")])
+        #expect(self.machine.list.exemptPorts == [])
+        self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "127.0.0.1:3128")
+        #expect(self.machine.list.exemptPorts == [8_443])
+    }
+
+    @Test mutating func aFlowIsForgottenIfItsSourceBelongsToTheOtherWay() {
+        self.machine.assignment.lanHosts = [lanHost("10.5.0.0/23", 514)]
+        self.machine.route("10.5.1.0/24", via: "192.168.1.2")
+        let isStale = self.machine.list.isStale(ownAddresses: [ip("198.19.0.1")])
+        func flow(_ source: String, _ destination: String, port: Int = 514, isAnswered: Bool = false) -> Bool {
+            isStale(.init(destination: ip(destination), port: port, source: ip(source), isAnswered: isAnswered))
+        }
+        #expect(flow("192.168.1.10", "10.5.0.7") && flow("198.19.0.1", "10.5.1.7"))
+        #expect(!flow("198.19.0.1", "10.5.0.7") && !flow("192.168.1.10", "10.5.1.7"))
+        #expect(!flow("192.168.1.10", "10.5.0.7", port: 515) && !flow("192.168.1.10", "10.5.0.7", isAnswered: true))
+        #expect(!flow("198.19.0.1", "10.9.0.7"), "as a new flow, that to a former entry would leave unencrypted")
+    }
+
+    private static func forwards(_ machine: Machine, to address: String) -> Bool {
+        machine.plan.privateNetwork.flatMap(\.destinations).contains { $0.contains(ip(address)) }
+    }
+
+    @Test func aControllerForwardsOnlyWithinItsPrivateNetwork() {
+        var hosted = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1", peer: "192.168.1.10")
+        hosted.route("10.0.0.0/16", via: "203.0.113.2")
+        hosted.route("198.51.100.0/24", via: "203.0.113.1")
+        hosted.route("192.0.2.0/24", on: "ppp0")
+        let candidates = ["203.0.113.21", "10.0.7.7", "192.168.1.10", "172.16.0.1", "198.51.100.7", "192.0.2.7"]
+        #expect(candidates.filter { Self.forwards(hosted, to: $0) } == ["203.0.113.21", "10.0.7.7"])
+    }
+
+    @Test(arguments: [("10.0.0.12", false, true), ("10.0.1.12", true, true), ("192.168.1.10", false, false)])
+    func theDefaultRouteCountsOnlyInAClusterWithOneSite(peer: String, isDialledPrivately: Bool, counts: Bool) {
+        var office = Machine.controller(peer: peer)
+        office.assignment.dialsPeersPrivately = isDialledPrivately
+        office.assignment.lanHosts = [lanHost("172.20.0.50", 2_049)]
+        #expect(Self.forwards(office, to: "172.20.0.50") == counts)
+        #expect(office.plan.distantLANHosts.isEmpty == counts)
+        #expect(Self.forwards(office, to: peer) == (peer == "10.0.0.12"))
+    }
+}
