@@ -22,12 +22,12 @@ def lay_out(world, *controllers):
     world.start_kubernetes(*controllers)
 
 
-def set_up(world, *controllers, advertise=None):
+def set_up(world, *controllers, advertise=None, peers=INTERNAL):
     for name in controllers:
         first = ["init", "--kubeconfig", world.directory / "admin.yaml"]
         command = first if name == "c1" else ["join", world["c1"].invite("--controller")]
         world.machine(name, "server").set_up(
-            *command, "--advertise", advertise or PUBLIC[name], "--peer-address", INTERNAL[name], "--yes")
+            *command, "--advertise", advertise or PUBLIC[name], "--peer-address", peers[name], "--yes")
     world.join("w1")
     for name in controllers:
         world.wait_until_connected("w1", name)

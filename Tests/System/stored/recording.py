@@ -22,6 +22,8 @@ WORK = Path("/run/golden")
 MACHINES = WORK / "machines"
 PATHS = MACHINES / "paths"
 DUAL_STACK = MACHINES / "dual-stack"
+OFFICE = MACHINES / "office"
+RESTORED = MACHINES / "restored"
 RECORDINGS = sorted(GOLDEN.glob("*/machines"))
 HOST_NAME = "vm"
 """`join` stores it, and `leave` takes a machine with another for a clone."""

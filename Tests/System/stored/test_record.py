@@ -11,9 +11,11 @@ from tunnelkit import kubeapi
 from tunnelkit.commands import run
 from tunnelkit.network import LOOPBACK, make_certificate
 
+from clusters.office import INTERNAL, NAS, PUBLIC, allow, set_up
 from support import GOLDEN
 from support.processes import version_of
 
+from . import office, restored
 from .dual_stack import ALLOWED_PORT, BACKUP, LATE, MEMBERS, DualStack
 from .recording import (
     API_PORT,
@@ -178,6 +180,51 @@ def record_dual_stack(site):
     return facts
 
 
+def record_office(site):
+    world = office.Office(site.programs, site.children)
+    set_up(world, *INTERNAL, peers=PUBLIC)
+    allow(world)
+    world.must("c2", "remove", office.REMOVED, "--yes")
+    world.check_removal()
+    world.check_nas(*office.STAYING)
+    world.wait("w1 has a gateway that stays", lambda: world.gateway() in office.STAYING)
+    facts = {"address": world.node("w1"), "enrolment": enrolment(world["c2"])}
+    world.must("c2", "backup", office.BACKUP)
+    site.children.stop_together(["w1", *INTERNAL])
+    stored = json.loads((world["w1"].state / "node-network.json").read_text())
+    assert [host["range"] for host in stored["lanHosts"]] == [f"{NAS}/32"]
+    assert stored["gateway"] in office.STAYING
+    remove_stand_ins(world)
+    return facts
+
+
+def record_restored(site):
+    """Only one controller runs at a time after the backup, so no restore sees another controller."""
+    world = restored.Restored(site.programs, site.children)
+    world.init(*restored.CONTROLLERS)
+    world.join("w1")
+    world.wait_for_links("w1", len(restored.CONTROLLERS))
+    first = world[restored.ON_EMPTY_MACHINE]
+    facts = {"cluster": first.ctl("status")["cluster"], "enrolment_before": enrolment(first)}
+    for name in restored.CONTROLLERS:
+        wait_for_enrolment(world[name], facts["enrolment_before"])
+    world.must(first.name, "backup", restored.BACKUP)
+    site.children.stop_together(list(restored.CONTROLLERS))
+
+    world.restore(restored.IN_PLACE, restored.BACKUP)
+    world[restored.IN_PLACE].stop()
+    shutil.rmtree(first.root)
+    world.restore(first.name, restored.BACKUP)
+    world.join(restored.LATER)
+    world.wait_until_connected(first.name, restored.LATER)
+    facts |= {"term": first.ctl("status")["term"], "enrolment_after": enrolment(first)}
+    site.children.stop_together([first.name, "w1", restored.LATER])
+    for name, start in (first.name, "nothing"), (restored.IN_PLACE, "state"):
+        assert json.loads(world.journal(name).read_text())["start"] == start
+    remove_stand_ins(world)
+    return facts
+
+
 def remove_stand_ins(world):
     """Each test makes them again. The next world needs the names of the namespaces."""
     for file in "hosts", "kubectl", "admin.yaml", "settings.yaml":
@@ -193,6 +240,8 @@ def test_record(site, set_clock):
     facts["nodes"] = record_node_network(site)
     facts["paths"] = record_worker_kinds(site)
     facts["dual_stack"] = record_dual_stack(site)
+    facts["office"] = record_office(site)
+    facts["restored"] = record_restored(site)
     site.children.stop_all()
     assert int(run("date", "+%s")) < CHECKED_AT, "the tests would start before the recording has ended"
     # git keeps neither modes nor empty directories.

@@ -13,7 +13,8 @@ from tunnelkit.commands import attempt, run
 from . import ROOT
 from .processes import temporary_directory, version_of
 
-COMMITS = {"0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9", "0.5.0": "749bea89"}
+COMMITS = {
+    "0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9", "0.5.0": "749bea89", "0.6.0": "724bb270"}
 LATEST = list(COMMITS)[-1]
 
 BUILDS = ROOT / ".build-compat"
