@@ -51,6 +51,7 @@ CHILD_PROCESSES = r"/childProcess\("
 CHAOS = '"$GOTUNNEL_PROGRAMS/gotunnel-chaos"'
 LAB_PROGRAMS = 'PATH="${KUBELAB_CACHE:-/var/tmp/kubelab-cache}/kubeadm/bin:$PATH" '
 IN_FULL = "GOTUNNEL_LONG=1 "
+GENERATED = {"hosts": "hosts/test_generated.py", "clusters": "hosts/test_clusters.py"}
 
 
 def swift(selected: str, *skipped: str, width: int = 1) -> str:
@@ -71,6 +72,14 @@ def as_root(command: str, load: Load = Load.EXCLUSIVE, name: str = "") -> Job:
 
 def upgrade(way: str) -> Job:
     return as_root(f"scripts/rehearse-upgrade {way} --times 10 $(scripts/upgrade-load)", name=way)
+
+
+def with_new_seeds(count: int, command: str) -> str:
+    """Each commit has seeds of its own, above those of the suite hosts-long. The output begins with them, for a replay."""
+    # Git refuses root a checkout that belongs to another user, unless it is named as safe.
+    commits = '$(git -c safe.directory="$PWD" rev-list --count HEAD || echo 0)'
+    return (f"first=$((1000 + {count} * {commits})); export HOSTS_SEEDS=$first-$((first + {count - 1})); "
+            f'echo "HOSTS_SEEDS=$HOSTS_SEEDS"; {command}')
 
 
 def short(job: Job) -> Job:
@@ -107,7 +116,10 @@ EVERY_RUN = [
     Suite("clusters", "k3s, a virtual address, hosts beside the controllers", DEBUG, 1200, [
         as_root(system("clusters -m 'not long'"), Load.WAITING),
     ]),
-    Suite("hosts", "generated machines keep what they had", DEBUG, 1200, [as_root(system("hosts"), Load.WAITING)]),
+    Suite("hosts", "generated machines keep what they had, and leak nothing", DEBUG, 1200, [
+        as_root(system(f"hosts --ignore Tests/System/{GENERATED['clusters']}"), Load.WAITING),
+        as_root(system(GENERATED["clusters"]), Load.WAITING, "clusters"),
+    ]),
     Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
         short(as_root(f"scripts/test-systemd {WATCHDOG}", Load.WAITING, "watchdog")),
@@ -159,6 +171,10 @@ ROTATION = [
         taking(minutes, as_root(system(f"{folder} -m long"), Load.WAITING, folder))
         for folder, minutes in {"paths": 10, "path_choice": 4, "node_network": 2, "remote": 6, "clusters": 2}.items()
     ]),
+    Suite("hosts-new", "generated hosts and clusters that no run has had", DEBUG, 1800, [
+        taking(5, as_root(with_new_seeds(count, system(GENERATED[subject])), Load.WAITING, subject))
+        for subject, count in {"hosts": 12, "clusters": 4}.items()
+    ]),
     Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [
         taking(10, as_root(system("life -m long"))),
     ]),
@@ -201,9 +217,10 @@ SCHEDULE = [
     Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [
         as_root(system("dashboard")),
     ], setup="ci dashboard"),
-    Suite("hosts-long", "200 generated workers and controllers", DEBUG, 3600, [
-        as_root(f"HOSTS_SEEDS={seeds} " + system("hosts/test_generated.py"), Load.WAITING, seeds)
-        for seeds in ("0-49", "50-99", "100-149", "150-199")
+    Suite("hosts-long", "200 generated hosts and 40 clusters", DEBUG, 3600, [
+        as_root(f"HOSTS_SEEDS={seeds} " + system(GENERATED[subject]), Load.WAITING, f"{subject} {seeds}")
+        for subject, spans in {"hosts": ("0-49", "50-99", "100-149", "150-199"), "clusters": ("0-19", "20-39")}.items()
+        for seeds in spans
     ]),
     Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [
         Job(IN_FULL + "GOTUNNEL_FLEET=10000 " + swift("EnrolledFleetTests")),

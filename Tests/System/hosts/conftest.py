@@ -2,10 +2,17 @@ import os
 
 # Between them, these have every part on the worker. test_generated.py checks that.
 FAST_SEEDS = (11, 46, 56, 87, 129, 135, 141, 150, 178)
+# These have every part of a cluster. test_clusters.py checks that.
+FAST_CLUSTER_SEEDS = (2354, 2427, 182094)
+
+
+def _chosen_seeds():
+    """HOSTS_SEEDS=7 or HOSTS_SEEDS=0-49,87 chooses others, for hosts and for clusters."""
+    spans = [span.partition("-") for span in os.environ.get("HOSTS_SEEDS", "").split(",") if span]
+    return [seed for first, _, last in spans for seed in range(int(first), int(last or first) + 1)]
 
 
 def pytest_generate_tests(metafunc):
-    """HOSTS_SEEDS=7 or HOSTS_SEEDS=0-199 chooses others."""
-    if "seed" in metafunc.fixturenames:
-        first, _, last = os.environ.get("HOSTS_SEEDS", "").partition("-")
-        metafunc.parametrize("seed", range(int(first), int(last or first) + 1) if first else FAST_SEEDS)
+    for name, fast in ("seed", FAST_SEEDS), ("cluster_seed", FAST_CLUSTER_SEEDS):
+        if name in metafunc.fixturenames:
+            metafunc.parametrize(name, _chosen_seeds() or fast)

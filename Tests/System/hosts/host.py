@@ -46,13 +46,13 @@ class Network:
 
 
 class Host:
-    def __init__(self, world, name, number, parts):
+    def __init__(self, world, name, number, parts, pods=""):
         self.world = world
         self.name = name
         self.parts = parts
         self.device = "ppp0" if parts.line is Line.PPP else "eth0"
         self.uplink, self.second, self.vpn = (Network(f"100.6{4 + k}.{number}", f"2001:db8:{k + 1}:{number}") for k in range(3))
-        self.pods = Network(f"10.244.{number}", f"fd00:244:{number}")
+        self.pods = Network(pods or f"10.244.{number}", f"fd00:244:{number}")
         self.containers = Network("172.17.0", "fd00:17")
         self.lan = Network("198.19.200" if parts.overlap is Overlap.LAN_IN_NODE_CIDR else "192.168.1", "fd00:168")
         self.behind = {f"{name}-pod": self.pods, f"{name}-container": self.containers, f"{name}-nas": self.lan}
@@ -153,6 +153,15 @@ class Host:
 
     def unplug(self):
         self.world.ip(self.name, *(f"link delete {device}" for device in self._lines))
+
+    def set_lines(self, state):
+        """Lines that go down keep their IPv4 addresses, and lose their routes."""
+        self.world.ip(self.name, *(f"link set {device} {state}" for device in self._lines))
+
+    def remove_routes(self):
+        """Removes what `add_routes` has added."""
+        for version in self.parts.families:
+            run(self.name, *(f"ip -{version} route flush table all protocol boot dev {device}" for device in self._lines))
 
     def plug_in(self, routed=BOTH):
         for device, network in self._lines.items():

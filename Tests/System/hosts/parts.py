@@ -106,7 +106,7 @@ class Situation:
     """Their routes come only after the daemon has started at boot."""
 
 
-def _draw_parts(rng, families, without):
+def draw_parts(rng, families, without):
     def draw(kind):
         return rng.choice([part for part in kind if part not in without])
 
@@ -134,8 +134,8 @@ def generate(seed):
     has_ipv6 = is_dual_stack or families == (6,) or rng.random() < 0.5
     return Situation(
         # init refuses a node_cidr that overlaps a LAN of the controller.
-        controller=_draw_parts(rng, (4, 6) if has_ipv6 else (4,), full_vpns | {Overlap.LAN_IN_NODE_CIDR}),
-        worker=_draw_parts(rng, families, unsupported.get(link, set())),
+        controller=draw_parts(rng, (4, 6) if has_ipv6 else (4,), full_vpns | {Overlap.LAN_IN_NODE_CIDR}),
+        worker=draw_parts(rng, families, unsupported.get(link, set())),
         link=link,
         is_dual_stack=is_dual_stack,
         has_private_internal_ip=link is Link.ORDINARY_NODE or rng.random() < 0.4,

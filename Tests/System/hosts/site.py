@@ -7,11 +7,13 @@ from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import TIMEOUT
 from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, connect, run, serve
 from tunnelkit.namespaces import network_namespace
+from tunnelkit.senders import Flow
 from tunnelkit.topology import INTERNET
 from tunnelkit.world import PORT
 
 from .host import ALLOWED_PORT, BOTH, IN_NODE_CIDR, OFFICE, WEBSITE, Forwarded, Host, Network, endpoint, keyword
 from .parts import Link, Overlap
+from .watch import WATCHED_PORT
 
 PRIVATE = Network("10.0.0", "fd00:10")
 SERVICE = {4: "10.96.0.7", 6: "fd00:96::7"}
@@ -89,7 +91,7 @@ class Site:
 
     def _lan_hosts(self):
         """One host that only c1 reaches, and what the worker has itself, at the ports at which it is probed."""
-        entries = {BEHIND_C1: TRANSFER_PORT, self.w1.lan.machine[4]: ALLOWED_PORT, OFFICE: TRANSFER_PORT}
+        entries = {BEHIND_C1: f"{TRANSFER_PORT}, {WATCHED_PORT}", self.w1.lan.machine[4]: ALLOWED_PORT, OFFICE: TRANSFER_PORT}
         if 4 in self.w1.parts.families:
             entries[WEBSITE[4]] = SSH_PORT
         return ", ".join(f"{{address: {address}, ports: [{port}]}}" for address, port in entries.items())
@@ -129,6 +131,15 @@ class Site:
         self.world.wait_for_links("w1", 1)
         for version, pair in product(self.families, [("w1", "c1"), ("w2", "c1"), ("w1", "w2")]):
             self.world.wait_until_connected(*pair, version)
+
+    def flows(self):
+        """What must never be readable on an uplink. An ordinary Node reaches c1 and its neighbours without the tunnel."""
+        is_ordinary = self.situation.link is Link.ORDINARY_NODE
+        ends = [(name, self.world.node(name, version))
+                for name, version in product(("w2",) if is_ordinary else ("w2", "c1"), self.families)]
+        if not is_ordinary:
+            ends.append(("storage", BEHIND_C1))
+        return [Flow(source, *end, WATCHED_PORT) for source, end in product(("w1", "w1-pod"), ends)]
 
     def own_paths(self):
         """The connections that the machines have, or lack, without gotunnel."""

@@ -1,12 +1,14 @@
 """Generated machines go through join, crashes, outages and leave. What they did before join is the expectation."""
 
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from itertools import product
 
 import pytest
 from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, assert_saved_ruleset_loads, connect, kernel_state, run
+from tunnelkit.senders import Echoes, Senders, Session
 from tunnelkit.topology import INTERNET
+from tunnelkit.wiretap import Wiretap
 
 from support.doctor import doctor
 
@@ -15,6 +17,7 @@ from .conftest import FAST_SEEDS
 from .host import ALLOWED_PORT, BOTH, Forwarded
 from .parts import DefaultRoute, Link, Part, generate
 from .site import BEHIND_C1, SERVICE, Site, answer, answers
+from .watch import Watch
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
@@ -24,14 +27,24 @@ SILENCE_OF_NEW_NEIGHBOURS = 4
 
 
 class Journey:
-    def __init__(self, site):
+    def __init__(self, site, watch):
         self.site = site
+        self.watch = watch
         self.world = site.world
         self.situation = site.situation
         self.before = answers(dict.fromkeys(site.own_paths(), SILENCE_OF_NEW_NEIGHBOURS))
         self.states = self.kernel_states()
         self.changes = {host.name: Changes(host.name) for host in site.hosts}
         self.logins = {}
+        self.senders = None
+
+    @contextmanager
+    def sending(self, flows):
+        with Echoes(flows), Senders(flows) as self.senders:
+            yield
+
+    def let_every_sender_send(self):
+        self.senders.let_pass(Session.PACE)
 
     def kernel_states(self):
         return [sorted(kernel_state(host.name).splitlines()) for host in self.site.hosts]
@@ -61,13 +74,14 @@ class Journey:
         found = answers({path: TIMEOUT if said else SILENCE for path, said in expected.items()})
         assert {path: (said, found[path]) for path, said in expected.items() if found[path] != said} == {}
 
-    def assert_all_works(self):
+    def assert_all_works(self, when):
         self.site.wait_until_linked()
         self.wait_until_the_daemons_have_looked()
         self.assert_nothing_differs()
         for version in self.site.families:
             self.assert_services_work(version)
         self.assert_the_listed_host_is_reached()
+        self.watch.assert_all_arrive(self.senders, when)
 
     def assert_the_listed_host_is_reached(self):
         (row,) = [row for row in self.world["w1"].routes() if row["destination"].startswith(f"{BEHIND_C1} ")]
@@ -146,6 +160,7 @@ class Journey:
         self.unplug()
         self.plug_in()
         self.assert_nothing_differs()
+        self.let_every_sender_send()
         self.start()
 
     def bounce_the_uplink(self):
@@ -154,23 +169,26 @@ class Journey:
         self.assert_no_default_route()
         self.plug_in()
 
-    def boot_before_the_routes_and_crash(self):
-        late = self.situation.late_families
+    def boot_before_the_routes(self):
+        """No sender may run meanwhile, because nothing guards a machine before its daemon has started."""
         self.kill()
         self.unplug()
         for host in self.site.disturbed:
             run(host.name, "ip link delete gotunnel0", "nft delete table inet gotunnel_nodes")
-        self.plug_in(set(BOTH) - set(late))
+        self.plug_in(set(BOTH) - set(self.situation.late_families))
         self.start()
         for host in self.site.disturbed:
             wait_for("the device is up", self.world[host.name].node_address)
+
+    def crash_before_the_late_routes(self):
         self.speak()
         self.kill()
         for host in self.site.disturbed:
-            host.add_routes(late)
+            host.add_routes(self.situation.late_families)
         # As the manual says, only a daemon that runs can give a part of node_cidr back.
         self.assert_nothing_differs(except_in="198.19.201.")
         self.assert_logins_answer()
+        self.let_every_sender_send()
         self.start()
 
     def leave(self):
@@ -186,21 +204,31 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
     situation = generate(seed)
     print(situation)
     site = Site(world, situation)
-    journey = Journey(site)
     with ExitStack() as stack:
+        watch = Watch(stack.enter_context(Wiretap(INTERNET)))
+        journey = Journey(site, watch)
+        watch.assert_sees(["w1", "w1-pod"], situation.worker.families[0])
         journey.log_in(stack)
         site.set_up()
         journey.assert_the_manual_names_every_change()
         site.start_kube_proxy()
-        journey.assert_all_works()
-        journey.assert_only_the_named_ports_are_open()
-        journey.assert_the_provider_reaches_no_node()
-        journey.assert_doctor_finds_no_fault()
-        for host in site.hosts:
-            assert_saved_ruleset_loads(host.name)
-        for disturb in journey.crash, journey.bounce_the_uplink, journey.boot_before_the_routes_and_crash:
-            disturb()
-            journey.assert_all_works()
+        flows = site.flows()
+        with journey.sending(flows):
+            watch.settle(journey.senders, "after join")
+            journey.assert_all_works("after join")
+            journey.assert_only_the_named_ports_are_open()
+            journey.assert_the_provider_reaches_no_node()
+            journey.assert_doctor_finds_no_fault()
+            for host in site.hosts:
+                assert_saved_ruleset_loads(host.name)
+            journey.crash()
+            journey.assert_all_works("after a crash")
+            journey.bounce_the_uplink()
+            journey.assert_all_works("after the uplink has bounced")
+        journey.boot_before_the_routes()
+        with journey.sending(flows):
+            journey.crash_before_the_late_routes()
+            journey.assert_all_works("after a boot")
         journey.leave()
         journey.speak()
         journey.assert_logins_answer()

@@ -1,0 +1,142 @@
+"""Sets gotunnel and flannel up on a layout's machines, and names the flows that must never be readable on an uplink."""
+
+from ipaddress import ip_network
+from itertools import product
+
+from tunnelkit import distribution, kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
+from tunnelkit.senders import Flow
+
+from . import flannel
+from .cluster_network import SERVER_PORT, ClusterNetwork
+from .cluster_parts import Office, Place, Proxy
+from .watch import WATCHED_PORT
+
+DNS_PORT, PROXY_PORT, DATABASE_PORT = 53, 3128, 5432
+WORKERS = "w1", "w2"
+
+
+class Cluster:
+    def __init__(self, world, layout):
+        self.world = world
+        self.layout = layout
+        self.network = ClusterNetwork(world, layout)
+        self.controllers = list(self.network.places)
+        self.nodes = [*self.controllers, "n1", *WORKERS]
+        self.link_port = layout.link_port.value
+        dialled_ports = {self.link_port} if layout.proxy is Proxy.NONE else {self.link_port, PROXY_PORT}
+        self.listed_ports = sorted({DATABASE_PORT, *dialled_ports})
+        # A controller's own server has SERVER_PORT, so no other service can.
+        self.allowed_ports = sorted({DNS_PORT, *dialled_ports} - {SERVER_PORT}) if layout.admits_exempt_ports else []
+
+    # Setting up
+
+    def set_up(self):
+        world = self.world
+        names = {f"{name}.example": self.network.public[name] for name in self.controllers}
+        world.set_names(names | {"proxy.example": self.network.proxy or "127.0.0.1"})
+        world.start_kubernetes(*self.controllers)
+        for name in *self.controllers, "n1":
+            self._register(name)
+        for name in self.controllers:
+            self._set_up_controller(name)
+        self.apply_settings()
+        world.join("n1", "--node-ip", world.addresses["n1"])
+        world.machine("w1", "client").set_up("join", world["c1"].invite("w1"), *self._start_proxy())
+        world.join("w2")
+        for name in WORKERS:
+            wait_for(f"{name} has its address", world[name].node_address)
+            self._register(name)
+        for name in self.nodes:
+            flannel.start(self._member(name), [self._member(other) for other in self.nodes if other != name])
+
+    def _set_up_controller(self, name):
+        world, public = self.world, self.network.public[name]
+        first = ["init", "--kubeconfig", world.directory / "admin.yaml"]
+        command = first if name == "c1" else ["join", world["c1"].invite("--controller")]
+        advertised = f"{name}.example" if self.layout.names_servers else public
+        is_one_site = set(self.network.places.values()) == {Place.OFFICE}
+        peer = world.addresses[name] if is_one_site else public
+        machine = world.machine(name, "server")
+        machine.drop_in(f"kubernetes: {{cluster_cidrs: [{self.layout.pool.value}]}}")
+        machine.set_up(*command, "--advertise", f"{advertised}:{self.link_port}", "--peer-address", f"{peer}:{SERVER_PORT}",
+                       "--listen", f":{SERVER_PORT}", "--yes")
+
+    def _start_proxy(self):
+        """Returns the options with which w1 joins."""
+        if self.layout.proxy is Proxy.NONE:
+            return []
+        place, host = ("w1", self.network.proxy) if self.layout.proxy is Proxy.ON_THE_WORKER else ("proxy", "proxy.example")
+        configuration = self.world.directory / "tinyproxy.conf"
+        configuration.write_text(f"Port {PROXY_PORT}\nListen {self.network.proxy}\nLogLevel Warning\n")
+        self.world.children.start("proxy", [*self.world.launcher(place), "tinyproxy", "-d", "-c", configuration])
+        wait_for("the proxy listens", lambda: run(place, f"ss -Hltn sport = :{PROXY_PORT}"))
+        return ["--proxy", f"http://{host}:{PROXY_PORT}"]
+
+    def apply_settings(self, *more_entries):
+        entries = [(self._listed_range(), self.listed_ports), *more_entries]
+        lan_hosts = ", ".join(f"{{address: {address}, ports: {ports}}}" for address, ports in entries)
+        self.world.set_settings(f"kubernetes: {{allow_ports: {self.allowed_ports}, lan_hosts: [{lan_hosts}], "
+                                f"direct_links: {str(self.layout.has_direct_links).lower()}}}")
+
+    def _listed_range(self):
+        return ip_network(f"{self.network.database}/{self.layout.listed.value}", strict=False)
+
+    def internal_ip(self, name):
+        return self.world.node(name) if name in WORKERS else self.world.addresses[name]
+
+    def _member(self, name):
+        network, internal_ip = self.network, self.internal_ip(name)
+        pods = f"{network.pool_prefix}.{101 + [*WORKERS, 'n1', *self.controllers].index(name)}"
+        announced = network.public[name] if name in self.layout.announcing else internal_ip
+        is_behind_nat = name not in WORKERS and self.layout.office is Office.BEHIND_NAT
+        local = internal_ip if is_behind_nat else announced
+        device = run(name, f"ip -brief address show to {local}").split()[0].partition("@")[0]
+        return flannel.Member(name, pods, device, local, announced)
+
+    def _register(self, name):
+        member = self._member(name)
+        node = (distribution.controller_node if name in self.controllers else kubeapi.node)(name, self.internal_ip(name))
+        node["metadata"]["annotations"] = member.annotations
+        self.world.put(kubeapi.NODES, node | {"spec": {"podCIDRs": [f"{member.address}/24"]}})
+
+    # Flows
+
+    def flows(self):
+        flows = *self._to_nodes(), *self._to_the_database(), *self._in_the_overlay(), *self._to_the_workers_nas()
+        return [flow for flow in flows if not self._is_exempt(flow)]
+
+    def _to_nodes(self):
+        """An echo travels the other way, but only a Node's own calls show how it starts a connection to a worker."""
+        others = [name for name in self.nodes if name != "w1"]
+        for source, target, port in product(("w1", "w1-pod"), others, (WATCHED_PORT, *self.allowed_ports)):
+            yield Flow(source, target, self.internal_ip(target), port)
+        for source in others:
+            yield Flow(source, "w1", self.internal_ip("w1"), WATCHED_PORT)
+
+    def _to_the_database(self):
+        for source, port in product(("w1", "w1-pod"), self.listed_ports):
+            yield Flow(source, "database", self.network.database, port)
+        yield Flow("w2", "database", self.network.database, DATABASE_PORT)
+
+    def _in_the_overlay(self):
+        """The port is a listed one, because the listed range may contain the pods."""
+        for name in *self.controllers, "n1":
+            yield Flow("w1-pod", name, self._member(name).address, DATABASE_PORT)
+        yield Flow("w1-pod", "w2-pod", self.network.w2.pods.machine[4], DATABASE_PORT)
+        yield Flow("c1", "w2-pod", self.network.w2.pods.machine[4], DATABASE_PORT)
+
+    def _to_the_workers_nas(self):
+        """The worker's own LAN stays its own, even inside a listed range."""
+        return [Flow(source, "w1-nas", self.network.w1.lan.machine[4], DATABASE_PORT) for source in ("w1", "w1-pod")]
+
+    def _is_exempt(self, flow):
+        """docs/hosts.md exempts what may be a link, a local proxy's connection to a server, or a DNS query for either."""
+        if flow.source != "w1":
+            return False
+        if flow.port != self.link_port:
+            return flow.port == DNS_PORT
+        is_to_a_server = flow.address in (self.network.public[name] for name in self.controllers)
+        hides_the_servers = self.layout.proxy is Proxy.ON_THE_WORKER and self.layout.names_servers
+        return is_to_a_server or hides_the_servers
