@@ -1,4 +1,5 @@
 import ClusterAPI
+import Settings
 import Testing
 import TunnelWire
 
@@ -9,6 +10,15 @@ import TunnelWire
         MemberView(
             name: name, state: .alive, incarnation: Incarnation(generation: 1), addresses: [PeerAddress(host: name, port: port)],
             id: WireID(high: 1, low: 1))
+    }
+
+    @Test func clientsKeepAMembersAdvertisedAddressUntilItsRecordHasArrived() {
+        var known = KnownPeers()
+        let front = PeerAddress(host: "front", port: 443)
+        known.update(members: [member("c2", port: 1)], advertised: ["c2": [front]], voters: ["c2"])
+        let settings = ServerSettings(name: "c1", tokens: [], stateDirectory: "", admin: AdminSettings(socket: ""))
+        let announced = settings.announcedServers([member("c2", port: 1)], voters: ["c2"], known: known)
+        #expect(announced.last?.addresses == [front])
     }
 
     @Test func aVoterIsKeptUntilItIsRemoved() {

@@ -37,6 +37,7 @@ extension Statement {
         case .untracked: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x40)))
         case .destinationNAT:
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x20)))
+        case .rewrittenConnection: [.conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x20)))
         case .noDestinationNAT: [.conntrack(NFT_CT_STATUS)] + Self.hasNone(of: .host(UInt32(0x20)))
         // The flags ACK and RST. A listener never accepts a segment that has either.
         case .tcpAcknowledgement: [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 13, length: 1)] + Self.hasAny(of: [0x10 | 0x04])

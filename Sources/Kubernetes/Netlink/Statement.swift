@@ -45,7 +45,9 @@ package enum Statement: Equatable, Sendable {
     case untracked
     /// It travels from the initiator of a connection whose destination was rewritten.
     case destinationNAT
-    /// Its connection has kept its destination.
+    /// It travels in either direction of such a connection.
+    case rewrittenConnection
+    /// Its connection has kept its destination. A packet without a connection does not match; see `withoutDNAT`.
     case noDestinationNAT
     /// A TCP packet that cannot open a connection.
     case tcpAcknowledgement
@@ -91,6 +93,9 @@ package enum Statement: Equatable, Sendable {
     case `return`
     case goto(String)
     case jump(String)
+
+    /// Together they match every valid packet whose destination was not rewritten.
+    package static let withoutDNAT: [Statement] = [.noDestinationNAT, .untracked]
 
     /// The set that it names, which the table must have.
     package var set: Ruleset.NamedSet? {

@@ -28,6 +28,7 @@ package final class NodeDevice: Sendable {
         var phase: Phase
         var podRanges = OwnPodRanges()
         var fallback: NodeInput.Fallback = .onStandby
+        var hasServerLink: Bool = true
         /// Why there is no assignment.
         var absence = "no server has assigned an address yet"
         var isRefused = false
@@ -110,6 +111,7 @@ package final class NodeDevice: Sendable {
     /// Without a server, an ordinary Node reaches the workers through a controller of its LAN, as it does without its client.
     package func set(hasServerLink: Bool, directPeers: some Sequence<NodeAddress>) {
         let usesLAN: Bool = !hasServerLink && (self.assignment?.isHost ?? false)
+        self.update(\.hasServerLink, to: hasServerLink)
         self.update(\.fallback, to: usesLAN ? .inUse(except: directPeers.sorted()) : .onStandby)
     }
 
@@ -231,13 +233,14 @@ package final class NodeDevice: Sendable {
     /// Blocks.
     private func enforce(_ input: NodeInput) -> (outcome: Result<NodeReconciler.Applied, KernelError>, opened: DeviceWriter?) {
         self.save(input.assignment)
+        let hasLink: Bool = self.state.withLock { $0.hasServerLink }
         var opened: DeviceWriter?
         // The counters are only statistics. A missing table is restored next.
         if let counts = try? NodeKernel.refusedPorts() { self.state.withLock { $0.refused.update(counts) } }
         if let counts = try? NodeKernel.guardDrops() { self.state.withLock { $0.drops.update(counts, now: .now) } }
         let outcome: Result<NodeReconciler.Applied, KernelError> = self.reconciler.withLock { reconciler in
             let replacements: Int = reconciler.kernel.replacements
-            let outcome = Result { () throws(KernelError) in try reconciler.enforce(input, opened: &opened) }
+            let outcome = Result { () throws(KernelError) in try reconciler.enforce(input, hasLink: hasLink, opened: &opened) }
             if reconciler.kernel.replacements != replacements, let counts = try? NodeKernel.guardDrops() {
                 self.state.withLock { $0.drops.restart(from: counts) }
             }

@@ -138,7 +138,6 @@ def test_an_overlay_never_leaves_by_a_default_route(site):
     for target in site.node("w2", 6), LAN_IPV6["c1"]:
         with connect("w1", "2001:db8:1::1", 9, socket.SOCK_DGRAM) as overlay:
             overlay.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
-            overlay.sendto(b"other", (target, 9))
             with pytest.raises(PermissionError):
                 overlay.sendto(b"pod", (target, 8472))
     run("w1", "ip route delete default via 2001:db8:1::1", "ip address delete 2001:db8:1::2/64 dev eth0")

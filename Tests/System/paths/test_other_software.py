@@ -52,6 +52,8 @@ def test_a_lookup_that_bypasses_netfilter_leads_to_a_public_controller(world):
     world.host("pod", "10.244.1.2", "w1")
     run("w1", "nft table ip cni { chain out { type nat hook postrouting priority 100 ; ip saddr 10.244.1.2 masquerade ; } ; }")
     serve("c1", SSH_PORT)
+    run("w1", "ip link add cilium_host type bridge")
+    wait_for("the rules for Cilium are there", lambda: "ipproto sctp" in run("w1", "ip rule"))
     rules = run("w1", "ip rule")
     assert [device(f"ipproto tcp dport {port}") for port in (6443, 10250, SSH_PORT)] == ["gotunnel0", "gotunnel0", "eth0"]
     assert ask("pod", C1, SSH_PORT) == "c1 198.51.100.11"

@@ -103,7 +103,8 @@ extension ServerSettings {
         let dead = others.filter { $0.state == .dead && (voters.isEmpty || voters.contains($0.name)) }
         let living = others.filter { $0.state != .dead } + dead
         let members = living.map { member in
-            let advertised = advertised[member.name] ?? []
+            // After a live upgrade, a member is known before its record is. Its peer address may be private.
+            let advertised: [PeerAddress] = advertised[member.name] ?? known.servers[member.name]?.client ?? []
             return PeerServer(name: member.name, addresses: advertised.isEmpty ? member.addresses : advertised)
         }
         let absent = Set(voters).subtracting(others.map(\.name) + [self.name]).sorted()

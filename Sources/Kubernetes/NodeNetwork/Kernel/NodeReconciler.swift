@@ -54,6 +54,7 @@ struct NodeReconciler: Sendable {
     private var attached: UInt32?
     private(set) var kernel = NodeKernel()
     private var cgroups = PodCgroups()
+    private var upstreams = ProxyUpstreams()
     private var survey: Survey?
     /// Nil after a failure, so that everything is repeated.
     private var applied: Applied?
@@ -69,9 +70,10 @@ struct NodeReconciler: Sendable {
     }()
 
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
-    mutating func enforce(_ given: NodeInput, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
+    mutating func enforce(_ given: NodeInput, hasLink: Bool, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
         var input: NodeInput = given
         input.podPorts = self.podPorts(of: input.assignment)
+        input.proxyUpstreams = self.proxyUpstreams(hasLink: hasLink)
         input.matchesSockets = NodeKernel.matchesSockets
         let hasNewFacts: Bool = try self.refreshSurvey(for: input)
         if let applied, !hasNewFacts, applied.state.input == input {
@@ -91,6 +93,18 @@ struct NodeReconciler: Sendable {
         let addresses: [IPAddress?] = [assignment.address, assignment.internalIP, assignment.ipv6?.address]
         return PodPorts.select(
             from: sockets, at: Set(addresses.compactMap(\.self)), pods: self.cgroups.pods(among: Set(sockets.map(\.cgroup))))
+    }
+
+    private mutating func proxyUpstreams(hasLink: Bool) -> Set<SocketEntry.End> {
+        guard let state = self.applied?.state, state.input.isRemote else { return [] }
+        let proxy = Set(state.input.links.localProxies(state.ipv4.plan.facts.networks))
+        let mayChange: Bool = !self.upstreams.endpoints.isEmpty || (!proxy.isEmpty && !hasLink)
+        // Without the kernel's modules for ss(8), nothing is learned.
+        if mayChange, let sockets = try? SocketEntry.all(.tcp, in: [.established, .connecting]) {
+            let nodeAddresses: [IPAddress] = [state.ipv4, state.ipv6].compactMap { $0?.plan.assignment.address }
+            self.upstreams.update(sockets: sockets, proxy: proxy, nodeAddresses: nodeAddresses, hasLink: hasLink)
+        }
+        return self.upstreams.endpoints
     }
 
     /// The next check opens the device again.

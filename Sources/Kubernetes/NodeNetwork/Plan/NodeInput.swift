@@ -1,4 +1,5 @@
 import Addresses
+import Netlink
 import Settings
 import Support
 import TunnelWire
@@ -33,6 +34,12 @@ package struct NodeInput: Sendable, Equatable {
             .sorted { $0.description < $1.description }.withoutDuplicates()
         }
 
+        /// The proxy's addresses, if it runs on this machine.
+        func localProxies(_ networks: HostNetworks) -> [SocketEntry.End] {
+            self.proxies.compactMap { proxy in proxy.address.map { SocketEntry.End(address: $0, port: proxy.port) } }
+                .filter { $0.address.isLoopback || networks.has($0.address) }
+        }
+
         var addresses: [IPAddress] { self.endpoints.compactMap(\.address).withoutDuplicates() }
     }
 
@@ -55,6 +62,8 @@ package struct NodeInput: Sendable, Equatable {
     var podPorts: [TransportPort] = []
     var podRanges = OwnPodRanges()
     var fallback: Fallback = .onStandby
+    /// Where a proxy on this machine has to connect for a link.
+    var proxyUpstreams: Set<SocketEntry.End> = []
     /// Whether nftables has the statements for sockets.
     var matchesSockets: Bool = true
 

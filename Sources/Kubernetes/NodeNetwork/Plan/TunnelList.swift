@@ -59,8 +59,10 @@ struct TunnelList: Sendable {
         self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }
         let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
         let links: NodeInput.Links = plan.input.links
-        self.exemptEndpoints = links.endpoints.filter { $0.address.map(listed.contains) ?? false }
-        let hasLocalProxy: Bool = links.proxies.compactMap(\.address).contains { $0.isLoopback || plan.facts.networks.has($0) }
+        let upstreams: [HostPort] = plan.input.proxyUpstreams.compactMap { HostPort(host: .address($0.address), port: $0.port) }
+        self.exemptEndpoints = (links.endpoints + upstreams.sorted { $0.description < $1.description })
+            .filter { $0.address.map(listed.contains) ?? false }
+        let hasLocalProxy: Bool = !links.localProxies(plan.facts.networks).isEmpty
         self.exemptPorts = hasLocalProxy ? Set(links.servers.filter { $0.address == nil }.map(\.port)).sorted() : []
     }
 

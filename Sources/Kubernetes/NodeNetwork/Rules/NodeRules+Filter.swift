@@ -79,8 +79,8 @@ extension NodeRules {
     /// A neighbour that routes through a client's machine would be masqueraded as the worker. It may only use Services.
     private var neighbourRules: [Ruleset.Rule] {
         guard self.input.side != .server else { return [] }
-        return self.outerInterfaces.map {
-            [.outputInterface(self.device), .inputInterface($0), .notEstablished, .noDestinationNAT, .drop]
+        return self.outerInterfaces.flatMap { interface in
+            Statement.withoutDNAT.map { [.outputInterface(self.device), .inputInterface(interface), .notEstablished, $0, .drop] }
         }
     }
 

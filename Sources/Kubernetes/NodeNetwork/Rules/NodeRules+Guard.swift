@@ -53,8 +53,10 @@ extension NodeRules {
         let lanHosts: [CIDR] = family.plan.assignment.lanHosts.map(\.range).filter(\.network.isPrivate)
         var destinations: [Ruleset.NamedSet] = [family.hosts]
         if !lanHosts.isEmpty { destinations.append(.init("private_lan_hosts", family.family, ranges: lanHosts)) }
-        return Self.exemptions(for: family.plan.privateNetwork, family.family)
-            + destinations.map { [.source(in: family.nodes), .destination(in: $0), .noDestinationNAT, Self.leak] }
+        let fromWorkers = Statement.source(in: family.nodes)
+        let exemptions: [Ruleset.Rule] =
+            [[.rewrittenConnection, .return]] + Self.exemptions(for: family.plan.privateNetwork, family.family)
+        return exemptions.map { [fromWorkers] + $0 } + destinations.map { [fromWorkers, .destination(in: $0), Self.leak] }
     }
 
     private static func exemptions(for paths: [ClearPath], _ family: AddressFamily) -> [Ruleset.Rule] {

@@ -36,7 +36,9 @@ extension NodeRules {
         rules.append([.ownPacket, .transport(.tcp), .tcpAcknowledgement, .return])
         rules += self.linksDependencies.map { [.ownPacket] + $0 + [.return] }
         // A neighbour that routes through this machine keeps its way, because it may use only Services.
-        rules += self.outerInterfaces.map { [.inputInterface($0), .noDestinationNAT, .return] }
+        for interface in self.outerInterfaces {
+            rules += Statement.withoutDNAT.map { [.inputInterface(interface), $0, .return] }
+        }
         rules += self.each { Self.matches(of: $0) { $0.way == .tunnel } }.map { $0 + belongs }
         self.add(.init("listed", rules))
     }
@@ -57,7 +59,7 @@ extension NodeRules {
         let endpoints: [Ruleset.Rule] = self.families.filter { !$0.list.exemptEndpoints.isEmpty }.map {
             [.transport(.tcp), .destination(in: .init("links", $0.family, endpoints: $0.list.exemptEndpoints))]
         }
-        return ports.map { $0.match + [.noDestinationNAT] } + endpoints
+        return ports.flatMap { port in Statement.withoutDNAT.map { port.match + [$0] } } + endpoints
     }
 
     /// firewalld's `IPv6_rpfilter` asks the routing rules for the way back, at priority 10. By then NAT may have replaced the node

@@ -114,7 +114,8 @@ enum NodeHealthDiagnosis {
         if let announced = health.node.flannelIPv6Address, announced != health.node.internalIPv6 {
             return Problem(
                 status: reachesNoPod ? .fault : .warning,
-                message: "flannel announces \(announced), which is not its IPv6 InternalIP, so that overlay bypasses the tunnel",
+                message:
+                    "flannel announces \(announced), which is not its IPv6 InternalIP, so the tunnel does not carry that overlay",
                 remedy: "start its kubelet with both addresses in --node-ip, then restart flannel there")
         }
         let address: String = health.node.internalIPv6?.description ?? ""
@@ -162,7 +163,8 @@ enum NodeHealthDiagnosis {
             return Problem(
                 status: health.reachedPod == nil && !health.pods.isEmpty ? .fault : .warning,
                 message:
-                    "flannel announces \(announced) instead of the InternalIP \(address), so its overlay bypasses the tunnel",
+                    "flannel announces \(announced) instead of the InternalIP \(address), so Nodes that reach it without the "
+                    + "tunnel send its overlay there, unencrypted",
                 remedy: Self.flannelRemedy(health))
         }
         guard health.reachedPod == nil, let first = health.pods.first else { return nil }

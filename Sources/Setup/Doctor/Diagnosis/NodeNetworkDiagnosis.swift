@@ -115,9 +115,13 @@ enum NodeNetworkDiagnosis {
                     ? "run gotunnelctl join --node-network, and restart k3s without a --flannel-iface of its own"
                     : "start k3s with --flannel-iface and the interface that has the InternalIP"
             }
+            // Calico refuses packets that the tunnel has given another source.
+            let isCarried: Bool = name.hasPrefix("flannel.")
+            let consequence: String =
+                isCarried ? "so machines before version 0.7.0 send to it unencrypted" : "so its pods are cut off"
             return Finding(
-                .nodes, .fault, about: name,
-                "sends from \(source), not from the Node's InternalIP\(expected.map { " \($0)" } ?? ""), so its pods are cut off",
+                .nodes, isCarried ? .warning : .fault, about: name,
+                "sends from \(source), not from the Node's InternalIP\(expected.map { " \($0)" } ?? ""), \(consequence)",
                 remedy: remedy)
         }
     }

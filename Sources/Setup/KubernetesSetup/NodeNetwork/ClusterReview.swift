@@ -41,7 +41,9 @@ struct ClusterReview {
         }
         guard !mismatches.isEmpty else { return nil }
         let isK3s: Bool = Distribution(signs: self.nodes.compactMap(\.status?.nodeInfo?.kubeletVersion)) == .k3s
-        return "flannel announces \(Self.list(mismatches)). Only InternalIPs are carried, so workers will not reach those pods. "
+        return
+            "flannel announces \(Self.list(mismatches)). The tunnel carries the workers' part of that overlay only by IPv4, and "
+            + "the other Nodes send theirs to that address, unencrypted. "
             + "Start k3s there with --flannel-iface and the interface that has the InternalIP"
             + (isK3s ? "." : ", or restart flannel's pod there.")
     }

@@ -72,7 +72,8 @@ package enum PlainFirewall {
                 Need(
                     name: "the pods' intercepted connections", packets: [.init(port: 6_443, mark: mark)],
                     iptables: "-m mark --mark \(text)",
-                    nft: "meta mark \(text)"))
+                    // kube-router and Calico add bits to the upper half.
+                    nft: "meta mark & 0x\(String(mark | 0xFFFF, radix: 16)) == \(text)"))
         }
         guard needs.nodeNetwork != nil else { return traffic }
         let overlays: [FilterTable.Packet] = [("udp", 8_472), ("udp", 4_789), ("udp", 6_081), ("ipencap", 0)].map {

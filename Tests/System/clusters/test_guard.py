@@ -1,0 +1,154 @@
+"""What belongs in the tunnel enters it or is dropped, and all else keeps its way."""
+
+import socket
+
+import pytest
+from tunnelkit import distribution, kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import (
+    KUBELET_PORT,
+    TRANSFER_PORT,
+    ask,
+    assert_saved_ruleset_loads,
+    connect,
+    count_packets,
+    run,
+    serve,
+    transfer_from,
+)
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.topology import lan_of
+
+from support.doctor import doctor
+
+from .office import INTERNAL, NAS, PUBLIC, allow, lay_out, set_up, wait_for_answer
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+HOME = "192.168.1.11"
+
+
+@pytest.fixture
+def office(world):
+    lay_out(world, "c1")
+    set_up(world, "c1")
+    return world
+
+
+def dropped(world, name):
+    return {row["destination"]: row["reason"] for row in world[name].routes() if row["via"] == "guard"}
+
+
+def test_what_was_dropped_without_a_daemon_is_counted_and_explained(office):
+    allow(office)
+    wait_for_answer("pod", NAS, "nas")
+    leaked = count_packets("router", "prerouting", f"ip daddr {{ {NAS}, {INTERNAL['c1']}, 198.19.0.0/16, 192.0.2.99 }}")
+    own = office.node("w1")
+    office.children.kill("w1")
+    run("w1", "ip route flush table all dev gotunnel0")
+    for place in "w1", "pod":
+        for address in NAS, INTERNAL["c1"], "198.19.0.9":
+            for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+                ask(place, address, TRANSFER_PORT, kind, timeout=0.2)
+    with network_namespace("w1"), socket.socket(type=socket.SOCK_DGRAM) as overlay, pytest.raises(PermissionError):
+        overlay.bind((own, 0))
+        overlay.sendto(b"pod", ("192.0.2.99", 8472))
+    assert leaked() == 0
+
+    office["w1"].start()
+    reasons = wait_for("routes lists them", lambda: office["w1"].status() and dropped(office, "w1"))
+    assert {address for address, reason in reasons.items() if "see ip rule" in reason} == {NAS, INTERNAL["c1"], "198.19.0.9"}
+    assert "no Node has that address" in reasons["192.0.2.99"]
+    assert office["w1"].admin.counter("gotunnel_node_network_guard_drops_total") >= 13
+    wait_for_answer("w1", NAS, "nas")
+    assert any(line.startswith(f"warning {NAS}: dropped") for line in doctor(office["w1"], "nodes"))
+
+
+def test_a_listed_host_does_not_take_the_default_route_when_its_own_route_goes(office):
+    office.host("twin", NAS, "neighbour")
+    office.host("neighbour", "192.168.1.2", "router")
+    run("w1", f"ip route add {NAS} via 192.168.1.2")
+    allow(office)
+    wait_for("routes says so", lambda: any(row["via"] == "this machine's own route" for row in office["w1"].routes()))
+    wait_for_answer("w1", NAS, "twin")
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS}")
+    office.children.kill("w1")
+    run("w1", f"ip route delete {NAS}")
+    assert [ask("w1", NAS, TRANSFER_PORT, socket.SOCK_DGRAM), leaked()] == ["PermissionError", 0]
+    office["w1"].start()
+    wait_for_answer("w1", NAS, "nas")
+
+
+def test_machines_on_a_bridge_of_the_worker_are_not_its_business(office):
+    """One of its VMs has the address of a Node."""
+    office.host("vm", INTERNAL["c1"], "w1")
+    office.host("other", "10.0.0.12", "w1")
+    run("w1", "sysctl -w net.bridge.bridge-nf-call-iptables=1")
+    assert ask("other", INTERNAL["c1"], TRANSFER_PORT) == "vm 10.0.0.12"
+    assert ask("w1", INTERNAL["c1"], TRANSFER_PORT) == f"c1 {office.node('w1')}"
+
+
+@pytest.mark.needs("ethtool")
+@pytest.mark.parametrize("has_offload", [True, False], ids=["offload", "checksums-verified"])
+def test_an_overlay_to_announced_addresses_is_carried(office, has_offload):
+    announced = {"c1": PUBLIC["c1"], "w1": HOME}
+    nodes = {"c1": distribution.controller_node("c1", INTERNAL["c1"]), "w1": kubeapi.node("w1", office.node("w1"))}
+    leaked = [count_packets(place, "prerouting", "udp dport 8472") for place in ("internet", "router")]
+    for name, node in nodes.items():
+        node["metadata"]["annotations"] = {"flannel.alpha.coreos.com/public-ip": announced[name]}
+        office.put(kubeapi.NODES, node)
+    for number, (name, other) in enumerate([("c1", "w1"), ("w1", "c1")], start=1):
+        wait_for("the address is known", lambda name=name, other=other: f"{announced[other]} :" in run(name, "nft list ruleset"))
+        ends = f"local {announced[name]} remote {announced[other]}"
+        run(name, f"ip link add flannel.1 up mtu 1450 type vxlan id 1 dstport 8472 udpcsum {ends}",
+            f"ip address add 10.42.0.{number}/24 dev flannel.1")
+        if not has_offload:
+            # As before Linux 6.17, the kernel then completes the inner checksum, and the receiver verifies the outer one.
+            run(name, "ethtool -K gotunnel0 tx off")
+        assert_saved_ruleset_loads(name)
+    with transfer_from("w1", "10.42.0.1", size=60_001) as transfer:
+        transfer.progress()
+    assert [count() for count in leaked] == [0, 0]
+    assert [run(name, "nstat -asz UdpInCsumErrors").split()[2] for name in nodes] == ["0", "0"]
+
+
+def test_an_unconnected_sender_learns_the_path_mtu(office):
+    def arrives():
+        sender.sendto(bytes(1_450), (INTERNAL["c1"], 30_009))
+        return arrived() > 0
+
+    office.host("far-pod", "10.244.0.5", "c1")
+    run("c1", f"ip link set {lan_of('10.244.0.5')} down", f"ip link set {lan_of('10.244.0.5')} name cni0 mtu 1450 up",
+        "nft table ip proxy { chain in { type nat hook prerouting priority -100 ; udp dport 30009 dnat to 10.244.0.5 ; } ; }")
+    arrived = count_packets("far-pod", "prerouting", "udp dport 30009")
+    with network_namespace("w1"), socket.socket(type=socket.SOCK_DGRAM) as sender:
+        wait_for("a datagram arrives", arrives)
+
+
+def test_a_virtual_node_leaves_its_pod_in_reach(office):
+    office.cable("flannel.1", w1="10.244.9.1", virtual="10.244.9.5")
+    run("virtual", "ip route add default via 10.244.9.1")
+    serve("virtual", KUBELET_PORT)
+    office.put_node("virtual", "10.244.9.5")
+    office.put_node("n1", "10.0.0.21")
+    wait_for("w1 knows the later Node", lambda: any(row["destination"] == "10.0.0.21" for row in office["w1"].routes()))
+    assert [ask(place, "10.244.9.5", KUBELET_PORT).split()[0] for place in ("w1", "pod")] == ["virtual"] * 2
+
+
+@pytest.mark.needs("tinyproxy")
+def test_a_worker_returns_although_its_local_proxys_upstream_is_listed(world):
+    upstream = "10.0.5.8"
+    lay_out(world, "c1")
+    world.host("upstream", upstream, "router")
+    for name, text in {"upstream": "Port 8080\n", "w1": f"Port 3128\nUpstream http {upstream}:8080\n"}.items():
+        (file := world.directory / f"{name}-proxy.conf").write_text(text)
+        world.children.start(f"{name}-proxy", [*world.launcher(name), "tinyproxy", "-d", "-c", file])
+    world.machine("c1", "server").set_up(
+        "init", "--kubeconfig", world.directory / "admin.yaml", "--advertise", PUBLIC["c1"], "--yes")
+    world.machine("w1", "client").set_up("join", world["c1"].invite("w1"), "--proxy", "http://127.0.0.1:3128")
+    allow(world, "10.0.0.0/16", [8080, TRANSFER_PORT])
+    wait_for_answer("w1", NAS, "nas")
+    world.children.kill("w1")
+    world["w1"].start()
+    wait_for_answer("w1", NAS, "nas")
+    with pytest.raises(OSError):
+        connect("pod", upstream, 8080, timeout=1)
