@@ -22,6 +22,7 @@ ADDED_PORT, REMOVED_PORT = 514, 601
 A_MOMENT = ROUNDS_PER_SECOND
 """Rounds in which every sender has its turn."""
 UNTIL_THE_GATEWAY_CHANGES = 7 * ROUNDS_PER_SECOND
+FALLBACK_METRIC = 17001
 KERNELS_OWN_RULES = 0, 32766, 32767
 
 
@@ -40,6 +41,11 @@ class Events:
     def _assert_all_works(self, when):
         self.watch.assert_all_arrive(self.senders, when)
 
+    def _start(self, name):
+        """Until the daemon has opened its device, the fallback route would hide whether it carries anything."""
+        self.world[name].start()
+        wait_for(f"{name} has opened its device", lambda: "LOWER_UP" in run(name, f"ip link show {DEVICE}"))
+
     # Servers
 
     def stop_each_server(self):
@@ -47,12 +53,20 @@ class Events:
         for name in reversed(self.cluster.controllers):
             when = f"while the server of {name} is stopped"
             is_replaceable_gateway = name == "c1" and len(self.cluster.controllers) > 1
+            has_a_neighbour = name in office and len(office) > 1
+            if has_a_neighbour:
+                self._wait_for_the_fallback_route(name)
             self.world[name].stop()
             self._hold(when, UNTIL_THE_GATEWAY_CHANGES if is_replaceable_gateway else A_MOMENT)
-            if name in office and len(office) > 1:
+            if has_a_neighbour:
                 self.watch.assert_all_arrive(self.senders, when, only=lambda flow: flow.target in (*office, "database"))
-            self.world[name].start()
+            self._start(name)
             self._assert_all_works(f"after the server of {name} was stopped")
+
+    @staticmethod
+    def _wait_for_the_fallback_route(name):
+        """A server chooses its stand-in while it runs, and its neighbour may only just have returned."""
+        wait_for(f"{name} has its fallback route", lambda: f"metric {FALLBACK_METRIC}" in run(name, "ip -4 route"))
 
     def upgrade_each_daemon(self):
         """A controller forwards to the database unencrypted, which shows that the wiretap on the LAN can see."""
@@ -175,16 +189,16 @@ class Events:
                 remove(name)
             self._hold(f"without the daemon and {subject}")
             for name in names:
-                self.world[name].start()
+                self._start(name)
             self._assert_all_works(f"after {subject} were removed")
 
     @staticmethod
     def _remove_routes(name):
-        """The fallback route, which has the metric 17001, goes too."""
         routes = json.loads(run(name, f"ip -4 -json route show table all dev {DEVICE}"))
         tables = {route.get("table", "main") for route in routes} - {"local"}
         assert tables
-        run(name, *(f"ip -4 route flush table {table} dev {DEVICE}" for table in tables), "ip -4 route flush metric 17001")
+        run(name, *(f"ip -4 route flush table {table} dev {DEVICE}" for table in tables))
+        run(name, f"ip -4 route flush table all metric {FALLBACK_METRIC}")
 
     @staticmethod
     def _remove_rules(name):
