@@ -50,11 +50,12 @@ import Testing
             self.findings(role) { ($0.overlays[device], $0.internalIP) = (IPAddress(source), IPAddress(internalIP)) }
         }
         #expect(with("flannel.1", from: "198.19.0.7", on: .client).problems.isEmpty)
-        #expect(with("flannel.1", from: "192.168.1.10", on: .client).blames(.nodes, .fault, "FLANNELD_IFACE"))
+        #expect(with("flannel.1", from: "192.168.1.10", on: .client).blames(.nodes, .warning, "FLANNELD_IFACE"))
         #expect(with("vxlan9", from: "192.168.1.10", on: .client).problems.isEmpty)
         #expect(with("vxlan.calico", from: "10.0.0.11", on: .server).problems.isEmpty)
         #expect(with("vxlan.calico", from: "198.19.0.7", on: .server).blames(.nodes, .fault, "kubernetes-internal-ip"))
-        #expect(with("flannel.1", from: "203.0.113.11", on: .server, internalIP: "10.0.0.11").blames(.nodes, .fault, "10.0.0.11"))
+        #expect(
+            with("flannel.1", from: "203.0.113.11", on: .server, internalIP: "10.0.0.11").blames(.nodes, .warning, "10.0.0.11"))
     }
 
     @Test func aSilentNodeIsNamedUnlessNoneAnswers() {

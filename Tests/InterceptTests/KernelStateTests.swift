@@ -77,12 +77,11 @@ import Testing
         }
     }
 
-    @Test(arguments: [Machine.controller(), .ordinaryNode]) func aLiveUpgradeWithdrawsTheFallback(given: Machine) {
+    @Test(arguments: [Machine.controller(), .ordinaryNode]) func aLiveUpgradeSuspendsTheFallbackForALimitedTime(given: Machine) {
         var machine = given
-        #expect(machine.state.ipv4.routing.routes.contains { !$0.gateways.isEmpty })
         machine.input.fallback = .suspended
-        #expect(machine.state.ipv4.routing.routes.allSatisfy { $0.gateways.isEmpty })
-        #expect(machine.state.sysctls[.ignoreRoutesWithLinkDown] == 0)
-        #expect(machine.state.ipv4.rows().allSatisfy { $0.reason == nil })
+        #expect(machine.state.ipv4.routing.routes == given.state.ipv4.routing.routes)
+        let added = machine.state.ruleset.sets.filter { !given.state.ruleset.sets.contains($0) }
+        #expect(added == [Ruleset.NamedSet("upgrade", expiring: given.assignment.fallbacks[0], seconds: 15)])
     }
 }

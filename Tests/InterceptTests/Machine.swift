@@ -90,10 +90,12 @@ struct Machine {
     func facts(_ family: AddressFamily = .ipv4) -> HostFacts {
         HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
+            vxlanSenders: [],
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
             connectivity: self.connectivity,
             otherRules: .init(
-                priorities: self.priorities, overlaySources: [], rivalForLinkMark: nil, hasRivalForDeviceMark: false))
+                priorities: self.priorities, overlaySources: [], overlayInterfaces: [], rivalForLinkMark: nil,
+                hasRivalForDeviceMark: false))
     }
 
     var state: KernelState { KernelState(self.input, ipv4: self.facts(), ipv6: self.facts(.ipv6)) }

@@ -74,9 +74,9 @@ import Testing
         self.machine.assignment.lanHosts = [lanHost("10.0.0.0/16", 8_080)]
         self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "10.0.5.8:8080")
         #expect(self.machine.list.exemptEndpoints == [endpoint("10.0.5.8:8080")])
-        #expect(self.machine.list.exemptPorts == [])
+        #expect(self.machine.list.exemptNodeTraffic == [])
         self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "127.0.0.1:3128")
-        #expect(self.machine.list.exemptPorts == [8_443])
+        #expect(self.machine.list.exemptNodeTraffic == [Traffic(.tcp, 8_443...8_443)])
     }
 
     @Test mutating func aFlowIsForgottenIfItsSourceBelongsToTheOtherWay() {
@@ -101,8 +101,9 @@ import Testing
         hosted.route("10.0.0.0/16", via: "203.0.113.2")
         hosted.route("198.51.100.0/24", via: "203.0.113.1")
         hosted.route("192.0.2.0/24", on: "ppp0")
-        let candidates = ["203.0.113.21", "10.0.7.7", "192.168.1.10", "172.16.0.1", "198.51.100.7", "192.0.2.7"]
-        #expect(candidates.filter { Self.forwards(hosted, to: $0) } == ["203.0.113.21", "10.0.7.7"])
+        hosted.route("100.64.0.7", via: "203.0.113.2")
+        let candidates = ["100.64.0.7", "203.0.113.21", "10.0.7.7", "192.168.1.10", "172.16.0.1", "198.51.100.7", "192.0.2.7"]
+        #expect(candidates.filter { Self.forwards(hosted, to: $0) } == ["100.64.0.7", "203.0.113.21", "10.0.7.7"])
     }
 
     @Test(arguments: [("10.0.0.12", false, true), ("10.0.1.12", true, true), ("192.168.1.10", false, false)])

@@ -35,6 +35,16 @@ import TunnelWire
         #expect(ports(second: nil)[1] == ["1-65535"], "version 0.3.0 may admit any port")
     }
 
+    @Test func aControllersPortsStayUntilItsOwnServerSaysOtherwise() {
+        func info(own: NodeAddress, ports: [ClosedRange<UInt16>]) -> NodeNetworkInfo {
+            NodeNetworkInfo(address: Self.first, hosts: [Self.host, 0x0A00_0002], own: [own], details: .init(ownPorts: ports))
+        }
+        let linked = NodeReports.merge([info(own: Self.host, ports: [5_000...5_000])], into: nil)
+        let elsewhere = NodeReports.merge([info(own: 0x0A00_0002, ports: [])], into: linked)
+        #expect(elsewhere?.hostPorts.mapValues { $0.map(\.description) } == [Self.host.ip: ["5000"]])
+        #expect(NodeReports.merge([info(own: Self.host, ports: [])], into: elsewhere)?.hostPorts == [:])
+    }
+
     @Test func announcedAddressesStayUntilAServerKnowsTheNodes() {
         let details = NodeNetworkInfo.Details(announced: [0xCB00_710B: Self.host, Self.host: Self.second, 0x7F00_0001: Self.host])
         let complete = NodeNetworkInfo(address: Self.first, isComplete: true, hosts: [Self.host], details: details)

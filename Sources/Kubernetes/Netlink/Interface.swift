@@ -16,6 +16,8 @@ package struct Interface: Sendable {
     package let mtu: Int
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?
+    /// The UDP port to which a VXLAN device sends.
+    package let vxlanPort: Int
     /// The ID of the network namespace that has its peer or parent, if that is another.
     private let linkedNamespace: Int32?
     private let isUp: Bool
@@ -65,6 +67,7 @@ package struct Interface: Sendable {
             == 0
         let data = NetlinkAttributes(kind[IFLA_INFO_DATA])
         let source = (data[IFLA_VXLAN_LOCAL] ?? data[IFLA_VXLAN_LOCAL6]).flatMap { IPAddress(packed: $0) }
+        self.vxlanPort = Int(data[IFLA_VXLAN_PORT]?.integer(UInt16.self).bigEndian ?? 0)
         self.vxlanSource = kind[IFLA_INFO_KIND]?.text == "vxlan" ? source : nil
     }
 

@@ -66,6 +66,8 @@ extension Ruleset.NamedSet {
             case .countedPorts: (port, 2, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
             case .countedAddresses, .learnedAddresses:
                 (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
+            case .expiring(let element, _):
+                (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue, [Self.element(element.bytes)])
             case .translations(let map): (address, self.family.addressLength, NFT_SET_MAP.rawValue, map.map(Self.element(of:)))
             case .endpoints(let endpoints):
                 (
@@ -80,7 +82,9 @@ extension Ruleset.NamedSet {
         if case .translations = self.elements {
             definition += [.init(NFTA_SET_DATA_TYPE, .network(type)), .init(NFTA_SET_DATA_LEN, .network(length))]
         }
-        if self.count == nil {
+        if case .expiring(_, let seconds) = self.elements {
+            definition.append(.init(NFTA_SET_TIMEOUT, .host(UInt64(seconds * 1_000).bigEndian)))
+        } else if self.count == nil {
             definition.append(.init(NFTA_SET_TIMEOUT, .host(Self.dynamicMilliseconds.bigEndian)))
             definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(Self.dynamicLimit))]))
         }

@@ -47,6 +47,8 @@ package struct Ruleset: Sendable, Equatable {
             case countedAddresses
             /// Addresses that rules add and the kernel expires.
             case learnedAddresses
+            /// The kernel removes the address after so many seconds.
+            case expiring(IPAddress, seconds: Int)
             /// A map from addresses to addresses.
             case translations([IPAddress: IPAddress])
         }
@@ -87,19 +89,25 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .translations(ipv4Translations)
         }
 
+        package init(_ name: String, expiring address: IPAddress, seconds: Int) {
+            self.family = AddressFamily(address)
+            self.name = "\(name)_\(self.family.keyword)"
+            self.elements = .expiring(address, seconds: seconds)
+        }
+
         package init(learningAddresses name: String, _ family: AddressFamily) {
             self.name = "\(name)_\(family.keyword)"
             self.family = family
             self.elements = .learnedAddresses
         }
 
-        /// Nil if the kernel fills it.
+        /// Nil if the kernel changes it.
         package var count: Int? {
             switch self.elements {
             case .ranges(let ranges): ranges.count
             case .endpoints(let endpoints): endpoints.count
             case .translations(let map): map.count
-            case .countedPorts, .countedAddresses, .learnedAddresses: nil
+            case .countedPorts, .countedAddresses, .learnedAddresses, .expiring: nil
             }
         }
 
@@ -109,7 +117,7 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges
             case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
-            case .countedPorts, .countedAddresses, .learnedAddresses, .translations: []
+            case .countedPorts, .countedAddresses, .learnedAddresses, .expiring, .translations: []
             }
         }
     }

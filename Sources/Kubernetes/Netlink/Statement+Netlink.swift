@@ -17,12 +17,9 @@ extension Statement {
         case .ownPacket: [.meta(NFT_META_IIF), .equals(.host(UInt32(0)))]
         case .outputBridge: [.meta(NFT_META_OIFKIND), .equals(Self.interfaceName("bridge"))]
         case .nextHop(let set): Self.family(set.family).expressions + [.nextHop(set.family), .lookup(set)]
-        case .nextHopOutside(let set):
+        case .sourceOutside(let set):
             Self.family(set.family).expressions
-                + [.nextHop(set.family), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
-        case .ipv4Length(let limit):
-            Self.family(.ipv4).expressions
-                + [.payload(NFT_PAYLOAD_NETWORK_HEADER, offset: 2, length: 2), .equals(.port(limit), NFT_CMP_LTE)]
+                + [.address(set.family, isSource: true), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
         case .notEstablished: [.conntrack(NFT_CT_STATE)] + Self.hasNone(of: .host(UInt32(0x2 | 0x4)))
@@ -72,16 +69,8 @@ extension Statement {
         case .redirect: [.expression("redir")]
         case .translateDestination(let map):
             Self.family(.ipv4).expressions + [
-                .address(.ipv4, isSource: false), .lookup(map, .register(NFTA_LOOKUP_DREG)),
-                .write(
-                    NFT_PAYLOAD_NETWORK_HEADER, offset: 16, length: 4,
-                    checksum: [
-                        .init(NFTA_PAYLOAD_CSUM_TYPE, .network(NFT_PAYLOAD_CSUM_INET)),
-                        .init(NFTA_PAYLOAD_CSUM_OFFSET, .network(10)),
-                        .init(NFTA_PAYLOAD_CSUM_FLAGS, .network(NFT_PAYLOAD_L4CSUM_PSEUDOHDR)),
-                    ]),
+                .address(.ipv4, isSource: false), .lookup(map, .register(NFTA_LOOKUP_DREG)), .writeIPv4Destination,
             ]
-        case .clearUDPChecksum: [.immediate([0, 0]), .write(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 6, length: 2, checksum: [])]
         case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
         case .reject: [.reject(NFT_REJECT_ICMPX_PORT_UNREACH)]
         case .rejectAsUnrouted: [.reject(NFT_REJECT_ICMPX_NO_ROUTE)]
@@ -162,12 +151,13 @@ extension NetlinkAttribute {
             "rt", .init(NFTA_RT_KEY, .network(family == .ipv4 ? NFT_RT_NEXTHOP4 : NFT_RT_NEXTHOP6)), .register(NFTA_RT_DREG))
     }
 
-    fileprivate static func write(_ base: nft_payload_bases, offset: Int, length: Int, checksum: [NetlinkAttribute]) -> Self {
-        let place: [NetlinkAttribute] = [
-            .register(NFTA_PAYLOAD_SREG), .init(NFTA_PAYLOAD_BASE, .network(base)), .init(NFTA_PAYLOAD_OFFSET, .network(offset)),
-            .init(NFTA_PAYLOAD_LEN, .network(length)),
-        ]
-        return .expression("payload", attributes: place + checksum)
+    /// It also corrects the checksums of the IP header and of TCP or UDP.
+    fileprivate static var writeIPv4Destination: Self {
+        .expression(
+            "payload", .register(NFTA_PAYLOAD_SREG), .init(NFTA_PAYLOAD_BASE, .network(NFT_PAYLOAD_NETWORK_HEADER)),
+            .init(NFTA_PAYLOAD_OFFSET, .network(16)), .init(NFTA_PAYLOAD_LEN, .network(4)),
+            .init(NFTA_PAYLOAD_CSUM_TYPE, .network(NFT_PAYLOAD_CSUM_INET)), .init(NFTA_PAYLOAD_CSUM_OFFSET, .network(10)),
+            .init(NFTA_PAYLOAD_CSUM_FLAGS, .network(NFT_PAYLOAD_L4CSUM_PSEUDOHDR)))
     }
 
     /// Adds an element to the set, or restarts its timeout.

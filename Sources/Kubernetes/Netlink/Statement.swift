@@ -19,20 +19,20 @@ package enum Statement: Equatable, Sendable {
     /// The destination is in the set; for a set of endpoints, with its port.
     case destination(in: Ruleset.NamedSet)
     case source(in: Ruleset.NamedSet)
+    case sourceOutside(Ruleset.NamedSet)
     case destinationPort(ClosedRange<Int>)
     /// That of the connection's first packet, before DNAT.
     case originalDestinationPort(ClosedRange<Int>)
     case inputInterface(String)
     case otherInputInterface(than: String)
-    /// This machine has made the packet. In the hook `postrouting` before Linux 5.5, every packet looks so.
+    /// The packet has no input interface, because this machine has made it. In the hook `postrouting`, a bridged packet looks the
+    /// same, and before Linux 5.5 every packet does.
     case ownPacket
     /// The name may end in `*`.
     case outputInterface(String)
     case outputBridge
     /// The route's gateway is in the set; without a gateway, the destination.
     case nextHop(in: Ruleset.NamedSet)
-    case nextHopOutside(Ruleset.NamedSet)
-    case ipv4Length(atMost: Int)
     /// It belongs to a connection that has had a reply, or is an ICMP error about one.
     case established
     case notEstablished
@@ -81,7 +81,6 @@ package enum Statement: Equatable, Sendable {
     case redirect
     /// Rewrites an IPv4 destination without conntrack. It matches only if the map has the destination.
     case translateDestination(by: Ruleset.NamedSet)
-    case clearUDPChecksum
     /// Answers TCP with a reset, and anything else with "port unreachable".
     case reject(Transport)
     /// Answers with "no route".
@@ -100,7 +99,7 @@ package enum Statement: Equatable, Sendable {
     /// The set that it names, which the table must have.
     package var set: Ruleset.NamedSet? {
         switch self {
-        case .destination(let set), .source(let set), .nextHop(let set), .nextHopOutside(let set), .answeredAt(let set, _),
+        case .destination(let set), .source(let set), .nextHop(let set), .sourceOutside(let set), .answeredAt(let set, _),
             .countDestinationPort(let set), .countOriginalDestinationPort(let set), .countDestination(let set),
             .learnOriginalDestination(let set), .translateDestination(let set):
             set

@@ -161,7 +161,7 @@ package final class NodeDevice: Sendable {
         self.checksDue.continuation.yield()
     }
 
-    /// Call before a live upgrade. It withdraws the fallback route, which the next process adds again.
+    /// Call before a live upgrade. It suspends the fallback route, until the next process has taken over.
     package func prepareHandoff() async {
         self.state.withLock { $0.phase = .handingOver }
         await self.check()
@@ -169,7 +169,7 @@ package final class NodeDevice: Sendable {
 
     /// Call before the process ends. A fallback route then takes over.
     package func release() async {
-        // A process that is stopped just after it has taken over must leave that route behind.
+        // A process that is stopped just after it has taken over must not leave that route suspended.
         if self.state.withLock({ $0.phase == .takingOver }) {
             self.state.withLock { $0.phase = .running }
             await self.check()
@@ -251,6 +251,7 @@ package final class NodeDevice: Sendable {
             self.packets.set(
                 OverlayEndpoints(addresses: own.compactMap { $0.map(PacketAddress.init) }, ports: AdmittedTraffic.overlayPorts))
         }
+        self.packets.set(rewrittenPorts: input.assignment.announced.isEmpty ? [] : AdmittedTraffic.overlayPorts)
         if (opened?.mode ?? self.packets.offloadMode) == .gro {
             // udev sets it a moment after the device has appeared.
             let hasTimeout: Bool = ReceiveOffload.ensureTimeout(of: NodeNetworkSettings.interface)

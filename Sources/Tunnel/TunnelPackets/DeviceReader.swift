@@ -15,6 +15,8 @@ final class DeviceReader: ChannelInboundHandler {
 
     private let descriptor: CInt
     private let header: DeviceHeader
+    /// The UDP ports of overlays whose addresses netfilter may have rewritten.
+    private let rewrittenPorts: () -> [Int]
     private let handler: ([Packet]) -> Int?
     private let handOver: (Int) -> Void
     private var buffer = ByteBuffer()
@@ -24,7 +26,11 @@ final class DeviceReader: ChannelInboundHandler {
     private var streakLoop: Int?
     private var streak = 0
 
-    init(descriptor: CInt, header: DeviceHeader, handler: @escaping ([Packet]) -> Int?, handOver: @escaping (Int) -> Void) {
+    init(
+        descriptor: CInt, header: DeviceHeader, rewrittenPorts: @escaping () -> [Int], handler: @escaping ([Packet]) -> Int?,
+        handOver: @escaping (Int) -> Void
+    ) {
+        self.rewrittenPorts = rewrittenPorts
         self.descriptor = descriptor
         self.header = header
         self.handler = handler
@@ -56,12 +62,16 @@ final class DeviceReader: ChannelInboundHandler {
     private func readBatch(after first: ByteBuffer) {
         self.buffer.clear(minimumCapacity: Self.batchBytes)
         self.lengths.removeAll(keepingCapacity: true)
+        let rewrittenPorts: [Int] = self.rewrittenPorts()
         self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { bytes in
             first.withUnsafeReadableBytes { bytes.copyMemory(from: $0) }
             var rest: UnsafeMutableRawBufferPointer = bytes
             var length: Int = first.readableBytes
             while length > 0 {
                 self.header.convertToWire(.init(rebasing: rest[..<length]))
+                if !rewrittenPorts.isEmpty, length > self.header.excess {
+                    OverlayChecksum.remove(from: .init(rebasing: rest[self.header.excess..<length]), ports: rewrittenPorts)
+                }
                 self.lengths.append(length)
                 rest = .init(rebasing: rest[length...])
                 guard self.lengths.count < Self.batchCount, rest.count >= Self.largestRead else { break }

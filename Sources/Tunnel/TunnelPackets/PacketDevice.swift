@@ -19,6 +19,7 @@ package final class PacketDevice: PacketSink, Sendable {
 
     /// The writer's file descriptor keeps its number when the device is replaced, so a write never goes to another file.
     private let output = Mutex<(writer: DeviceWriter?, endpoints: OverlayEndpoints)>((nil, OverlayEndpoints()))
+    private let rewrittenPorts = Mutex<[Int]>([])
     /// One for each consumer.
     private let channels = Mutex<[any Channel]>([])
     private let metrics: PacketMetrics = .shared
@@ -45,7 +46,9 @@ package final class PacketDevice: PacketSink, Sendable {
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
                         try channel.pipeline.syncOperations.addHandler(
-                            DeviceReader(descriptor: own, header: header, handler: handler, handOver: self.startReading))
+                            DeviceReader(
+                                descriptor: own, header: header, rewrittenPorts: { self.rewrittenPorts.withLock { $0 } },
+                                handler: handler, handOver: self.startReading))
                     }
                 }
                 .takingOwnershipOfDescriptor(input: own).get()
@@ -72,6 +75,9 @@ package final class PacketDevice: PacketSink, Sendable {
     package var offloadMode: OffloadMode? { self.output.withLock { $0.writer?.mode } }
 
     package func set(_ endpoints: OverlayEndpoints) { self.output.withLock { $0.endpoints = endpoints } }
+
+    /// Names the UDP ports of overlays whose addresses netfilter may rewrite; see `OverlayChecksum`.
+    package func set(rewrittenPorts ports: [Int]) { self.rewrittenPorts.withLock { $0 = ports } }
 
     package func write(_ packets: ArraySlice<Packet>) {
         let (writer, endpoints) = self.output.withLock { $0 }

@@ -44,7 +44,7 @@ def test_what_was_dropped_without_a_daemon_is_counted_and_explained(office):
     leaked = count_packets("router", "prerouting", f"ip daddr {{ {NAS}, {INTERNAL['c1']}, 198.19.0.0/16, 192.0.2.99 }}")
     own = office.node("w1")
     office.children.kill("w1")
-    run("w1", "ip route flush table all dev gotunnel0")
+    run("w1", *(f"ip route flush table {table} dev gotunnel0" for table in ("main", 17002, 17004)))
     for place in "w1", "pod":
         for address in NAS, INTERNAL["c1"], "198.19.0.9":
             for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
@@ -78,6 +78,18 @@ def test_a_listed_host_does_not_take_the_default_route_when_its_own_route_goes(o
     wait_for_answer("w1", NAS, "nas")
 
 
+def test_kube_routers_rule_for_its_pods_leaves_listed_hosts_and_the_guard_alone(office):
+    office.put_node("n1", "10.0.0.21")
+    allow(office)
+    run("w1", "ip link add tun-0a1b2c3d4e5 up type bridge", f"ip route add {INTERNAL['c1']} dev tun-0a1b2c3d4e5 table 77",
+        "ip rule add priority 32765 from 10.244.1.0/24 lookup 77")
+    wait_for("w1 has seen the rule", lambda: "/24 goto" in run("w1", "ip rule"))
+    wait_for_answer("pod", NAS, "nas")
+    leaked = count_packets("router", "prerouting", "ip daddr 10.0.0.21")
+    ask("pod", "10.0.0.21", TRANSFER_PORT, socket.SOCK_DGRAM, timeout=0.2)
+    assert leaked() == 0
+
+
 def test_machines_on_a_bridge_of_the_worker_are_not_its_business(office):
     """One of its VMs has the address of a Node."""
     office.host("vm", INTERNAL["c1"], "w1")
@@ -85,6 +97,32 @@ def test_machines_on_a_bridge_of_the_worker_are_not_its_business(office):
     run("w1", "sysctl -w net.bridge.bridge-nf-call-iptables=1")
     assert ask("other", INTERNAL["c1"], TRANSFER_PORT) == "vm 10.0.0.12"
     assert ask("w1", INTERNAL["c1"], TRANSFER_PORT) == f"c1 {office.node('w1')}"
+    # The guard still judges what the worker itself sends or routes there.
+    office.children.kill("w1")
+    run("w1", "ip rule add priority 50 lookup main")
+    leaked = count_packets("vm", "prerouting", "meta l4proto udp")
+    for place in "w1", "pod":
+        ask(place, INTERNAL["c1"], TRANSFER_PORT, socket.SOCK_DGRAM, timeout=0.2)
+    assert leaked() == 0
+
+
+def test_a_vxlan_device_of_the_cni_sends_nothing_to_an_unknown_address(office):
+    leaked = count_packets("router", "prerouting", "udp dport 8472")
+    run("w1", f"ip link add flannel.1 type vxlan id 1 dstport 8472 local {HOME} remote 192.0.2.99")
+    wait_for("w1 has seen the device", lambda: "vxlan_source" in run("w1", "nft list ruleset"))
+    run("w1", "ip link set flannel.1 up", "ip address add 10.42.0.2/24 dev flannel.1")
+    wait_for("the guard drops", lambda: ask("w1", "10.42.0.1", timeout=0.2) and "192.0.2.99" in dropped(office, "w1"))
+    assert leaked() == 0
+
+
+def test_the_fallback_returns_if_a_server_dies_right_after_its_upgrade(world):
+    lay_out(world, "c1", "c2")
+    set_up(world, "c1", "c2")
+    wait_for("c2 has its fallback", lambda: "metric 17001" in run("c2", "ip route"))
+    world.upgrade("c2")
+    world.children.kill("c2")
+    assert_saved_ruleset_loads("c2")
+    world.wait_until_connected("w1", "c2")
 
 
 @pytest.mark.needs("ethtool")
@@ -132,6 +170,25 @@ def test_a_virtual_node_leaves_its_pod_in_reach(office):
     office.put_node("n1", "10.0.0.21")
     wait_for("w1 knows the later Node", lambda: any(row["destination"] == "10.0.0.21" for row in office["w1"].routes()))
     assert [ask(place, "10.244.9.5", KUBELET_PORT).split()[0] for place in ("w1", "pod")] == ["virtual"] * 2
+
+
+@pytest.mark.needs("tinyproxy")
+def test_a_worker_returns_through_a_proxy_in_a_container_although_the_link_port_is_admitted(world):
+    world.host("c1", PUBLIC["c1"])
+    world.site("router", "198.51.100.11", w1=HOME)
+    world.cable("docker0", w1="172.17.0.1", container="172.17.0.5")
+    run("container", "ip route add default via 172.17.0.1")
+    run("w1", "nft table ip docker { chain out { type nat hook postrouting priority 100 ; ip saddr 172.17.0.5 masquerade ; } ; }")
+    (file := world.directory / "proxy.conf").write_text("Port 3128\n")
+    world.children.start("proxy", [*world.launcher("container"), "tinyproxy", "-d", "-c", file])
+    world.init("c1")
+    world.set_settings("kubernetes: {allow_ports: [17000]}")
+    world.machine("w1", "client").set_up("join", world["c1"].invite("w1"), "--proxy", "http://172.17.0.5:3128")
+    wait_for("the port is admitted", lambda: "dport 17000" in run("w1", "ip rule"))
+    world.children.kill("w1")
+    world["w1"].start()
+    world.wait_until_connected("w1", "c1")
+    assert ask("container", PUBLIC["c1"], TRANSFER_PORT) == f"c1 {world.node('w1')}"
 
 
 @pytest.mark.needs("tinyproxy")

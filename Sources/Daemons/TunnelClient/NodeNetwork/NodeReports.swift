@@ -26,7 +26,7 @@ enum NodeReports {
         assignment.clusterPorts = Set(details.flatMap(\.clusterPorts)).map { PortRange($0) }.sorted {
             ($0.first, $0.last) < ($1.first, $1.last)
         }
-        assignment.hostPorts = Self.ports(of: hosts, agreeing)
+        assignment.hostPorts = Self.ports(of: hosts, agreeing, earlier: current)
         assignment.opensPodPorts = details.contains(where: \.opensPodPorts)
         let used: [CIDR] = Self.ranges(details.flatMap(\.usedRanges)).filter { part in
             assignment.ranges.contains { $0.contains(part) }
@@ -74,14 +74,18 @@ enum NodeReports {
             .map { CIDR(around: $0.network.ip, length: Int($0.length)) }.filter(\.network.isRoutable)
     }
 
-    /// A server's filter applies to its own machine, and to the other hosts when it forwards to them.
-    private static func ports(of hosts: [IPAddress], _ infos: [NodeNetworkInfo]) -> [IPAddress: Set<PortRange>] {
+    /// A server's filter applies to its own machine, and to the other hosts when it forwards to them. A controller's ports stay
+    /// listed until its own server says otherwise, or they would be reached unencrypted while that one is down.
+    private static func ports(
+        of hosts: [IPAddress], _ infos: [NodeNetworkInfo], earlier: NodeAssignment?
+    ) -> [IPAddress: Set<PortRange>] {
         func ports(of info: NodeNetworkInfo) -> [PortRange] {
             // Version 0.3.0 does not say what it admits.
             (info.details?.ownPorts ?? [1...65_535]).map { PortRange($0) }
         }
         let forwarded = Set(infos.flatMap(ports))
         var result = Dictionary(uniqueKeysWithValues: hosts.map { ($0, forwarded) })
+        for controller in earlier?.controllers ?? [] { result[controller]?.formUnion(earlier?.hostPorts[controller] ?? []) }
         for info in infos {
             let own = Set(ports(of: info) + (info.details?.podPorts ?? []).map { PortRange($0) })
             for address in info.own { result[address.ip] = own }

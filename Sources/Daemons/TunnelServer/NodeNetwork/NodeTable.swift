@@ -112,7 +112,9 @@ struct NodeTable: Sendable {
         let ipv6Hosts: [NodeAddress: IPv6Address] = self.addIPv6Hosts(input)
         ranges.sort { ($0.length, $0.network.ipv4 ?? 0) < ($1.length, $1.network.ipv4 ?? 0) }
         let hosts: [NodeAddress] = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
-        let controllers: Set<NodeAddress> = self.controllers(input)
+        let servers: [NodeAddress] = hosts.filter(self.isServers)
+        let controlPlane: [IPAddress] = (input.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4) + input.apiservers
+        let controllers = Set(servers + controlPlane.compactMap(\.node))
         // The frame has limits, and a worker that does not know a controller is cut off.
         let ranked: [NodeAddress] = hosts.filter(controllers.contains) + hosts.filter { !controllers.contains($0) }
         let toldIPv6: [(NodeAddress, IPv6Address)] = Array(
@@ -129,7 +131,7 @@ struct NodeTable: Sendable {
             NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(\.ip))
         }
         self.assignment?.internalIP = input.internalIP
-        self.assignment?.controllers = controllers.sorted().map(\.ip).filter { !input.range.contains($0) }
+        self.assignment?.controllers = servers.map(\.ip).filter { !input.range.contains($0) }
         self.assignment?.announced = announced
         self.assignment?.dialsPeersPrivately = input.dialsPeersPrivately
         self.assignment?.aliases = self.info.own.map(\.ip).filter {
@@ -157,16 +159,11 @@ struct NodeTable: Sendable {
         }
     }
 
-    /// The addresses of the servers' machines, the control plane's Nodes and the apiservers.
-    private func controllers(_ input: Input) -> Set<NodeAddress> {
-        let others: [IPAddress] = (input.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4) + input.apiservers
-        let servers: [NodeAddress] = self.owners.compactMap { address, owner in
-            switch owner {
-            case .own, .server: address
-            case .worker, .host, .ordinary: nil
-            }
+    private func isServers(_ address: NodeAddress) -> Bool {
+        switch self.owners[address] {
+        case .own?, .server?: true
+        default: false
         }
-        return Set(servers + others.compactMap(\.node).filter { self.owners[$0] == .host })
     }
 
     private static func onWire(_ ranges: [CIDR]) -> [NodeNetworkInfo.Range] {

@@ -224,9 +224,12 @@ struct ServerNodeNetwork: Sendable {
             if let earlier = device.assignment {
                 if input.nodes == nil {
                     assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 }
-                    assignment.controllers = assignment.hosts.filter(Set(assignment.controllers + earlier.controllers).contains)
                 }
-                if assignment.fallbacks.isEmpty { assignment.fallbacks = earlier.fallbacks.filter(assignment.hosts.contains) }
+                // A dead server has no record.
+                assignment.controllers = assignment.hosts.filter(Set(assignment.controllers + earlier.controllers).contains)
+                // A stopped neighbour may be back by the time it is needed.
+                assignment.fallbacks = (assignment.fallbacks + earlier.fallbacks.filter(assignment.hosts.contains))
+                    .withoutDuplicates()
             }
             device.set(assignment)
         }
@@ -262,9 +265,11 @@ struct ServerNodeNetwork: Sendable {
             input.reachesLANHosts = device.reachesLANHosts
             input.isUpgrading = device.isUpgrading
         }
-        input.dialsPeersPrivately = self.directory.otherServers.allSatisfy { peer in
-            guard let address = peer.member.addresses.first.flatMap({ IPAddress($0.host) }) else { return false }
-            return address.isPrivate || address.isUniqueLocal
+        // The known peers include those that are stopped.
+        let peerAddresses: [PeerAddress] =
+            self.directory.knownPeers.peerAddresses + self.directory.otherServers.flatMap(\.member.addresses)
+        input.dialsPeersPrivately = peerAddresses.allSatisfy { peer in
+            IPAddress(peer.host).map { $0.isPrivate || $0.isUniqueLocal } ?? false
         }
         input.nodes = routing.watcher?.withView { view in
             // A virtual Node may have a Service's address.

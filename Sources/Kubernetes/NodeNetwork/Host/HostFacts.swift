@@ -35,6 +35,8 @@ struct HostFacts: Sendable, Equatable {
         let priorities: RulePriorities
         /// The sources for which the CNI has routes of its own to other Nodes.
         let overlaySources: [CIDR]
+        /// The interfaces of those routes. Sorted.
+        let overlayInterfaces: [String]
         /// The priority of a rule that would take the links' mark for its own.
         let rivalForLinkMark: UInt32?
         /// Whether there is such a rule for the mark of the device.
@@ -47,6 +49,8 @@ struct HostFacts: Sendable, Equatable {
     let interfaceNames: [UInt32: String]
     /// Those that lead to other machines: with a router, a default route or the route to a server. Sorted.
     let outerInterfaces: [String]
+    /// The addresses from which the CNI's VXLAN devices send, each with the port to which it sends.
+    let vxlanSenders: [SocketEntry.End]
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
@@ -65,7 +69,7 @@ struct HostFacts: Sendable, Equatable {
         guard self.connectivity != .online, let earlier, earlier.connectivity != .neverOnline else { return self }
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(),
+            outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(), vxlanSenders: self.vxlanSenders,
             routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute, connectivity: .offline,
             otherRules: self.otherRules)
     }

@@ -13,6 +13,7 @@ struct HostSurvey {
     private let watchlist: Watchlist
     private let device: UInt32?
     private let interfaceNames: [UInt32: String]
+    private let vxlanSenders: [SocketEntry.End]
     private let networks: HostNetworks
     /// Other programs' routes that are on the watchlist, in all tables.
     private let routes: [Route]
@@ -31,7 +32,9 @@ struct HostSurvey {
         self.input = input
         self.watchlist = watchlist
         self.device = device
-        self.interfaceNames = Dictionary(try Interface.all().map { ($0.index, $0.name) }) { $1 }
+        let interfaces: [Interface] = try Interface.all()
+        self.interfaceNames = Dictionary(interfaces.map { ($0.index, $0.name) }) { $1 }
+        self.vxlanSenders = interfaces.compactMap(\.cniSender)
         self.networks = networks
         self.routes = routes
     }
@@ -50,11 +53,14 @@ struct HostSurvey {
             inEffect.append(
                 .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
         }
-        let exits: [UInt32] = (routes.filter(\.destination.isDefault) + linkRoutes).flatMap(\.exits) + self.networks.uplinks
+        // A proxy in a container does not make its bridge a way out.
+        let linkExits: [UInt32] = linkRoutes.flatMap(\.exits).filter { !LANs.isVirtual(self.interfaceNames[$0] ?? "") }
+        let exits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits) + linkExits + self.networks.uplinks
         let isOnline: Bool = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: self.names(of: exits).filter { !PodInterfaces.includes($0) }, routes: inEffect.withoutDuplicates(),
+            outerInterfaces: self.names(of: exits).filter { !PodInterfaces.includes($0) },
+            vxlanSenders: self.vxlanSenders.filter { AddressFamily($0.address) == family }, routes: inEffect.withoutDuplicates(),
             defaultRoute: try self.defaultRoute(family), connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
     }
@@ -74,15 +80,17 @@ struct HostSurvey {
     private func summary(of rules: [RoutingRule], routes: [Route], _ assignment: NodeAssignment) -> HostFacts.OtherRules {
         let nodes = RangeSet(assignment.ranges + (self.input.isRemote ? assignment.hosts.map { CIDR($0) } : []))
         let byTable: [UInt32: [Route]] = Dictionary(grouping: routes, by: \.table)
-        let overlaySources: [CIDR] = rules.compactMap { rule in
+        let overlays: [(source: CIDR, routes: [Route])] = rules.compactMap { rule in
             let isBySource: Bool = !rule.isProtected && !rule.isInverted && rule.mask == 0
-            guard isBySource, let table = rule.table, table != Route.mainTable else { return nil }
-            return Self.isOverlay(byTable[table, default: []].map(\.destination), among: nodes) ? rule.source : nil
+            guard isBySource, let source = rule.source, let table = rule.table, table != Route.mainTable else { return nil }
+            let routes: [Route] = byTable[table] ?? []
+            return Self.isOverlay(routes.map(\.destination), among: nodes) ? (source, routes) : nil
         }
         let tables = NodeRouteTables(self.input.intercept)
         return HostFacts.OtherRules(
             priorities: RulePriorities(among: rules, table: UInt32(self.input.intercept.routeTable)),
-            overlaySources: overlaySources.withoutDuplicates(),
+            overlaySources: overlays.map(\.source).withoutDuplicates(),
+            overlayInterfaces: self.names(of: overlays.flatMap(\.routes).flatMap(\.exits)),
             rivalForLinkMark: self.input.side == .server ? nil : LinkMark.rival(self.input.intercept)?.priority,
             hasRivalForDeviceMark: rules.contains { $0.isRival(for: self.input.deviceMark, tables) })
     }
@@ -126,5 +134,13 @@ struct HostSurvey {
     private func lookUp(_ address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
         guard let route = try Route.lookUp(address, flow, showsEntry: true) else { return nil }
         return self.device != nil && route.interface == self.device ? nil : route
+    }
+}
+
+extension Interface {
+    /// Nil unless it is a CNI's VXLAN device with a fixed source.
+    var cniSender: SocketEntry.End? {
+        guard PodInterfaces.includes(self.name), let source = self.vxlanSource else { return nil }
+        return SocketEntry.End(address: source, port: self.vxlanPort)
     }
 }

@@ -13,13 +13,14 @@ package struct LANs: Equatable, Sendable {
         "vxlan", "weave",
     ]
 
+    static func isVirtual(_ interface: String) -> Bool { Self.virtualPrefixes.contains(where: interface.hasPrefix) }
+
     package init() {}
 
     init(_ networks: HostNetworks, interfaceNames: [UInt32: String]) {
         let uplinks: [UInt32] = networks.uplinks
         let usable: [HostNetworks.Address] = networks.addresses.filter(\.address.isRoutable).filter { own in
-            let name: String = interfaceNames[own.interface] ?? ""
-            return uplinks.contains(own.interface) || !Self.virtualPrefixes.contains(where: name.hasPrefix)
+            uplinks.contains(own.interface) || !Self.isVirtual(interfaceNames[own.interface] ?? "")
         }
         func rank(_ own: HostNetworks.Address) -> [UInt8] { [uplinks.contains(own.interface) ? 0 : 1] + own.address.bytes }
         for own in usable.sorted(by: { rank($0).lexicographicallyPrecedes(rank($1)) }) {

@@ -25,6 +25,7 @@ struct Watchlist: Sendable {
         case .rule: return true
         case .sysctl(let interface): return interface == nil || interface == device
         case .address(let address, _) where address.interface == device: return true
+        case .interface(let interface) where interface.cniSender != nil: return true
         case .interface(let interface) where facts.contains(where: { Self.matters(interface.name, to: $0) }): return true
         case .route(let route, _) where self.includes(route): return true
         case .address, .interface, .route: return facts.contains { $0.networks.areChanged(by: event) }

@@ -48,13 +48,21 @@ struct GuardDrops: Sendable {
         guard !self.recent.isEmpty else { return [] }
         let entries: [TunnelList.Entry] = [state.ipv4, state.ipv6].flatMap { $0?.list.entries ?? [] }
         let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
-        return self.recent.sorted { ($1.value.count, "\($0.key)") < ($0.value.count, "\($1.key)") }.map { key, drops in
+        var counts: [Row: Int] = [:]
+        for (key, drops) in self.recent {
             let cause: String = Self.cause(of: key, isListed: listed.contains(key.destination), side: state.input.side)
-            let packets: String = drops.count == 1 ? "1 packet" : "\(drops.count) packets"
-            return RouteRow(
-                key.destination, via: .guard, state: .refused,
-                reason: "dropped \(packets) that would have left unencrypted: \(cause)")
+            counts[Row(destination: key.destination.description, cause: cause), default: 0] += drops.count
         }
+        return counts.sorted { ($1.value, $0.key.destination) < ($0.value, $1.key.destination) }.map { row, count in
+            let packets: String = count == 1 ? "1 packet" : "\(count) packets"
+            let reason: String = "dropped \(packets) that would have left unencrypted: \(row.cause)"
+            return RouteRow(row.destination, via: .guard, state: .refused, reason: reason)
+        }
+    }
+
+    private struct Row: Hashable {
+        let destination: String
+        let cause: String
     }
 
     private static func cause(of key: Key, isListed: Bool, side: NodeInput.Side) -> String {

@@ -22,6 +22,13 @@ package struct NodeAssignmentFile: Sendable {
         var gateway: String?
         var controllers: [String]?
         var announced: [String: String]?
+        var hostPorts: [StoredHostPorts]?
+    }
+
+    /// Most hosts admit the same ports.
+    private struct StoredHostPorts: Codable, Sendable {
+        var hosts: [String]
+        var ports: [String]
     }
 
     private struct StoredLANHost: Codable, Sendable {
@@ -58,6 +65,10 @@ package struct NodeAssignmentFile: Sendable {
         for (announced, node) in document.announced ?? [:] {
             if let announced = addresses([announced]).first { assignment.announced[announced] = addresses([node]).first }
         }
+        for stored in document.hostPorts ?? [] {
+            let ports = Set(stored.ports.compactMap { PortRange($0) })
+            for host in addresses(stored.hosts) { assignment.hostPorts[host] = ports }
+        }
         for stored in document.lanHosts ?? [] {
             guard let range = CIDR(stored.range), let host = LANHost(range, ports: stored.ports.compactMap { PortRange($0) })
             else { continue }
@@ -80,6 +91,9 @@ package struct NodeAssignmentFile: Sendable {
             ipv6Hosts: Dictionary(uniqueKeysWithValues: assignment.ipv6Hosts.map { ("\($0)", "\($1)") }))
         document.controllers = assignment.controllers.map(\.description)
         document.announced = Dictionary(uniqueKeysWithValues: assignment.announced.map { ("\($0)", "\($1)") })
+        document.hostPorts = Dictionary(grouping: assignment.hostPorts, by: \.value).map { ports, entries in
+            StoredHostPorts(hosts: entries.map(\.key.description).sorted(), ports: ports.map(\.description).sorted())
+        }
         if !assignment.lanHosts.isEmpty {
             document.lanHosts = assignment.lanHosts.map {
                 StoredLANHost(range: "\($0.range)", ports: $0.ports.map(\.description))

@@ -76,7 +76,7 @@ struct NodeReconciler: Sendable {
         input.proxyUpstreams = self.proxyUpstreams(hasLink: hasLink)
         input.matchesSockets = NodeKernel.matchesSockets
         let hasNewFacts: Bool = try self.refreshSurvey(for: input)
-        if let applied, !hasNewFacts, applied.state.input == input {
+        if let applied, !hasNewFacts, applied.state.input == input, !Self.mayGainIPv6(applied) {
             try self.kernel.enforce(applied.state.ruleset)
             return applied
         }
@@ -85,6 +85,12 @@ struct NodeReconciler: Sendable {
         let applied: Applied = try self.apply(KernelState(input, ipv4: survey.ipv4, ipv6: survey.ipv6), opened: &opened)
         self.applied = applied
         return applied
+    }
+
+    /// No event on the watchlist tells that the sysctl `disable_ipv6` was cleared.
+    private static func mayGainIPv6(_ applied: Applied) -> Bool {
+        guard applied.state.ipv6 != nil, applied.ipv6Problem != nil else { return false }
+        return (try? Interface.named(NodeNetworkSettings.interface))?.hasIPv6 ?? false
     }
 
     /// The kernel announces no new listener. Without its modules for ss(8), no port is opened.
@@ -97,7 +103,7 @@ struct NodeReconciler: Sendable {
 
     private mutating func proxyUpstreams(hasLink: Bool) -> Set<SocketEntry.End> {
         guard let state = self.applied?.state, state.input.isRemote else { return [] }
-        let proxy = Set(state.input.links.localProxies(state.ipv4.plan.facts.networks))
+        let proxy = Set(state.input.links.localProxies(state.ipv4.plan.facts))
         let mayChange: Bool = !self.upstreams.endpoints.isEmpty || (!proxy.isEmpty && !hasLink)
         // Without the kernel's modules for ss(8), nothing is learned.
         if mayChange, let sockets = try? SocketEntry.all(.tcp, in: [.established, .connecting]) {

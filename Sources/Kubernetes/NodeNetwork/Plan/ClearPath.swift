@@ -3,7 +3,7 @@ import Netlink
 import Support
 
 /// A way by which the guard lets packets leave unencrypted: to these destinations, by this interface, and through one of these
-/// gateways or none. If the route goes, the packets take the default route, which the guard notices at once. Pure.
+/// gateways or none. If the route goes, a new connection takes the default route, which the guard notices at once. Pure.
 struct ClearPath: Sendable, Equatable {
     let interface: String
     var destinations: [CIDR] = []
@@ -40,7 +40,7 @@ extension NodePlan {
     var privateNetwork: [ClearPath] {
         let privateRanges = RangeSet(Self.privateRanges)
         func specific(_ route: HostFacts.OwnRoute) -> [CIDR] {
-            self.isConnected(route) ? [route.destination] : privateRanges.intersection(route.destination)
+            self.isDeliberate(route) ? [route.destination] : privateRanges.intersection(route.destination)
         }
         let near = RangeSet(ClearPath.of(self.facts.specificRoutes, to: specific).flatMap(\.destinations))
         let others: [IPAddress] = self.assignment.controllers.filter { !self.localAddresses.contains($0) }
@@ -49,7 +49,7 @@ extension NodePlan {
         return ClearPath.of(self.facts.routes) { route in
             guard route.destination.isDefault else { return specific(route) }
             guard hasOneSite, route.interfaces.allSatisfy(self.hasPrivateAddress) else { return [] }
-            // A controller beyond a router has no fallback route, and so could not answer.
+            // A stopped server beyond a router has no fallback route, so its machine could not answer.
             return privateRanges.intersection(route.destination).flatMap { $0.subtracting(others.map { CIDR($0) }) }
         }
     }
@@ -60,11 +60,14 @@ extension NodePlan {
         return self.assignment.lanHosts.map(\.range).filter { $0.network.isPrivate && !network.overlaps($0) }
     }
 
-    /// A route without a gateway may also lead to a provider, as that of a PPP line does.
-    private func isConnected(_ route: HostFacts.OwnRoute) -> Bool {
-        let isOneHostOrLink: Bool = route.destination.length >= (self.family == .ipv4 ? 32 : 64)
+    /// Whether it is the route to a connected subnet, or one that the operator has made for a single machine. A wider one without
+    /// a gateway may also lead to a provider, as that of a PPP line does.
+    private func isDeliberate(_ route: HostFacts.OwnRoute) -> Bool {
+        guard route.destination != CIDR(route.destination.network) else { return true }
+        // An address from DHCPv6 has no subnet.
+        let isIPv6Link: Bool = self.family == .ipv6 && route.destination.length >= 64
         let isOwnSubnet: Bool = self.facts.networks.addresses.contains { $0.subnet.contains(route.destination) }
-        return route.gateways.isEmpty && (isOneHostOrLink || isOwnSubnet)
+        return route.gateways.isEmpty && (isIPv6Link || isOwnSubnet)
     }
 
     private func hasPrivateAddress(_ interface: String) -> Bool {

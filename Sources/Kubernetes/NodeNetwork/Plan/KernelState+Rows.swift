@@ -61,7 +61,8 @@ extension NodePlan {
         let links: [IPAddress] = self.input.links.addresses
         return self.otherNodes.map { node in
             guard !self.localAddresses.contains(node) else {
-                let reason = "it is this machine's own address or gateway, so that Node is out of reach"
+                let reason =
+                    "it is this machine's own address or gateway, so connections there do not enter the tunnel; renumber either network"
                 return RouteRow(node, via: nil, state: .refused, reason: reason)
             }
             if let failure = misrouted[CIDR(node)] { return RouteRow(node, via: .tunnel, state: .offline, reason: failure) }
@@ -113,7 +114,7 @@ extension NodePlan {
     }
 
     fileprivate var lackOfFallback: String? {
-        guard self.input.side == .server, self.neighbouringController == nil, !self.assignment.fallbacks.isEmpty else {
+        guard self.input.side == .server, self.fallback == nil, !self.assignment.fallbacks.isEmpty else {
             return nil
         }
         return "no other controller is on this machine's subnet, so it reaches no worker "

@@ -14,7 +14,7 @@ import Netlink
 // The invariants, which hold also while no daemon runs:
 //
 // - What the list selects enters the device or is dropped. Each exception is a `ClearPath`, the fallback route or a link's address.
-// - A connection keeps the way on which it began, or is dropped. Only the lookups of step 1 and unanswered packets choose a way.
+// - A connection that began in the tunnel stays there or is dropped, and no other enters it. Only the lookups of step 1 and unanswered packets choose a way.
 // - A destination has one route into the device.
 
 /// All that the node network wants of the kernel. Pure.

@@ -9,7 +9,7 @@ package struct NodeAssignment: Sendable, Equatable {
     package var ranges: [CIDR]
     /// The addresses of the servers and apiservers, and the InternalIPs of the untunnelled Nodes. Sorted.
     package var hosts: [IPAddress]
-    /// Those of `hosts` that are known to be controllers.
+    /// Those of `hosts` at which a server has been seen.
     package var controllers: [IPAddress] = []
     /// By the address that a Node's overlay announces in its place, the Node's InternalIP or node address.
     package var announced: [IPAddress: IPAddress] = [:]
@@ -23,7 +23,7 @@ package struct NodeAssignment: Sendable, Equatable {
     package var dialsPeersPrivately: Bool = false
     /// `allow_ports` of the cluster settings.
     package var clusterPorts: [PortRange] = []
-    /// On a worker: what each host admits besides. Not stored, because without a server no host is reached.
+    /// On a worker: what each host admits besides.
     package var hostPorts: [IPAddress: Set<PortRange>] = [:]
     /// `pod_ports` of the cluster settings.
     package var opensPodPorts: Bool = false

@@ -34,10 +34,14 @@ package struct NodeInput: Sendable, Equatable {
             .sorted { $0.description < $1.description }.withoutDuplicates()
         }
 
-        /// The proxy's addresses, if it runs on this machine.
-        func localProxies(_ networks: HostNetworks) -> [SocketEntry.End] {
-            self.proxies.compactMap { proxy in proxy.address.map { SocketEntry.End(address: $0, port: proxy.port) } }
-                .filter { $0.address.isLoopback || networks.has($0.address) }
+        /// The proxy's addresses, if it runs on this machine or in one of its containers.
+        func localProxies(_ facts: HostFacts) -> [SocketEntry.End] {
+            self.proxies.compactMap { proxy in
+                guard let address = proxy.address else { return nil }
+                let interface: String? = facts.networks.interface(onLinkWith: address).flatMap { facts.interfaceNames[$0] }
+                let isLocal: Bool = address.isLoopback || facts.networks.has(address) || LANs.isVirtual(interface ?? "")
+                return isLocal ? SocketEntry.End(address: address, port: proxy.port) : nil
+            }
         }
 
         var addresses: [IPAddress] { self.endpoints.compactMap(\.address).withoutDuplicates() }
@@ -49,7 +53,8 @@ package struct NodeInput: Sendable, Equatable {
         case onStandby
         /// An ordinary Node has no link to a server. Its device leads only to these workers, with which it has direct links.
         case inUse(except: [NodeAddress])
-        /// During a live upgrade, packets are lost rather than sent unencrypted.
+        /// During a live upgrade, packets are lost rather than sent unencrypted. The kernel ends that by itself, in case the
+        /// new process dies.
         case suspended
     }
 

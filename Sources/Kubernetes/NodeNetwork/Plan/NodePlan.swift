@@ -108,13 +108,9 @@ package struct NodePlan: Sendable {
     // MARK: Without a route
 
     /// The controller that can carry the packets of a server or an ordinary Node while its device has no carrier.
-    var neighbouringController: (address: IPAddress, interface: UInt32)? {
+    var fallback: (address: IPAddress, interface: UInt32)? {
         self.assignment.fallbacks.lazy.filter { !self.facts.networks.has($0) }
             .compactMap { address in self.facts.networks.interface(onLinkWith: address).map { (address, $0) } }.first
-    }
-
-    var fallback: (address: IPAddress, interface: UInt32)? {
-        self.input.fallback == .suspended ? nil : self.neighbouringController
     }
 
     /// A program's connection to a Service must find some route before kube-proxy can rewrite its destination. While the uplink is

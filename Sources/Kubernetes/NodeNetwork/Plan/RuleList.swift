@@ -31,11 +31,19 @@ struct RuleList {
     private static let particularRuleLimit: Int = 64
 
     var all: [RoutingRule] {
+        // The CNI's routes lead only to Nodes, so `lan_hosts` comes before them.
+        var lookups: [RoutingRule] = self.decided(self.tables.listedPorts)
+        lookups += self.plan.facts.otherRules.overlaySources.map {
+            RoutingRule(priority: self.priorities.lookups, action: self.skip, source: $0)
+        }
         // A VPN's table would hide the main one.
-        var lookups: [RoutingRule] = self.plan.claimedRanges.map {
+        lookups += self.plan.claimedRanges.map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.allPorts), destination: $0)
         }
-        if self.plan.input.isRemote { lookups += self.decided + self.undecided + self.forwarded }
+        if self.plan.input.isRemote {
+            lookups += self.decided(self.tables.allPorts) + self.decided(self.tables.admittedPorts)
+            lookups += self.undecided + self.forwarded
+        }
         return self.exemptions + lookups + [RoutingRule(priority: self.priorities.end, action: .nothing)] + self.lastResort
     }
 
@@ -53,12 +61,11 @@ struct RuleList {
         // Cilium moves the rule of the local table behind these.
         let local = RoutingRule(priority: priority, action: self.skip, destination: CIDR(self.plan.assignment.address))
         return (self.plan.input.isRemote ? [links] : []) + [local]
-            + self.plan.facts.otherRules.overlaySources.map { RoutingRule(priority: priority, action: self.skip, source: $0) }
     }
 
     /// For what has the node address or the mark.
-    private var decided: [RoutingRule] {
-        self.inUse(self.tables.allPorts, self.tables.admittedPorts, self.tables.listedPorts).flatMap { lookUp in
+    private func decided(_ table: UInt32) -> [RoutingRule] {
+        self.inUse(table).flatMap { lookUp in
             [
                 RoutingRule(priority: self.priorities.lookups, action: lookUp, source: CIDR(self.plan.assignment.address)),
                 RoutingRule(
@@ -76,24 +83,23 @@ struct RuleList {
         var rules: [RoutingRule] = (self.plan.family == .ipv6 ? Self.ipv6Halves : []).map {
             RoutingRule(priority: self.priorities.lookups, action: self.skip, source: $0, isForOwnPackets: true)
         }
-        rules += self.linksDependencies
-        rules += self.inUse(self.tables.allPorts).map { self.sourceless($0) }
-        rules += self.inUse(self.tables.admittedPorts).flatMap(self.admittedPorts)
+        // A link may wait for DNS or for a proxy on this machine, and may itself have no mark.
+        var dns: RoutingRule = self.sourceless(self.skip)
+        dns.destinationPorts = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
+        rules.append(dns)
+        for link in self.list.exemptEndpoints {
+            rules += self.rules(self.skip, for: [Traffic(.tcp, link.port...link.port)], to: link.address.map { CIDR($0) })
+        }
         for entry in self.list.entries where entry.way == .tunnel && !entry.ranges.isEmpty {
             guard let host = entry.lanHost else { continue }
             rules += self.rules(.lookUp(table: self.tables.listedPorts), for: self.needingSource(entry.traffic), to: host.range)
         }
-        return rules.withoutDuplicates()
-    }
-
-    /// A link may wait for DNS or for a proxy on this machine, and may itself have no mark.
-    private var linksDependencies: [RoutingRule] {
-        var dns: RoutingRule = self.sourceless(self.skip)
-        dns.destinationPorts = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
-        let endpoints: [RoutingRule] = self.list.exemptEndpoints.flatMap { link in
-            self.rules(self.skip, for: [Traffic(.tcp, link.port...link.port)], to: link.address.map { CIDR($0) })
+        rules += self.list.exemptNodeTraffic.compactMap { $0.ports.flatMap(Self.selector) }.map {
+            RoutingRule(priority: self.priorities.lookups, action: self.skip, transport: .tcp, destinationPorts: $0)
         }
-        return [dns] + endpoints + self.rules(self.skip, for: self.list.exemptPorts.map { Traffic(.tcp, $0...$0) })
+        rules += self.inUse(self.tables.allPorts).map { self.sourceless($0) }
+        rules += self.inUse(self.tables.admittedPorts).flatMap(self.admittedPorts)
+        return rules.withoutDuplicates()
     }
 
     private func admittedPorts(_ lookUp: RoutingRule.Action) -> [RoutingRule] {

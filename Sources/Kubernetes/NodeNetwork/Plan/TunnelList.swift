@@ -50,8 +50,10 @@ struct TunnelList: Sendable {
     /// The addresses and ports of the links, where an entry has that address. The machine's own connections there keep their
     /// route, so that no setting can keep it from linking.
     let exemptEndpoints: [HostPort]
-    /// The same for any address: a proxy on this machine resolves these servers' names by itself.
-    let exemptPorts: [Int]
+    /// The same at every Node, if a proxy on this machine resolves the servers' names by itself.
+    let exemptNodeTraffic: [Traffic]
+    /// That proxy may run in a container, so the exemptions then cover all but pods.
+    let hasLocalProxy: Bool
 
     init(_ plan: NodePlan) {
         var entries: [Entry] = [Entry(reason: .nodeCIDR, ranges: plan.ranges, selection: .everything)]
@@ -62,8 +64,9 @@ struct TunnelList: Sendable {
         let upstreams: [HostPort] = plan.input.proxyUpstreams.compactMap { HostPort(host: .address($0.address), port: $0.port) }
         self.exemptEndpoints = (links.endpoints + upstreams.sorted { $0.description < $1.description })
             .filter { $0.address.map(listed.contains) ?? false }
-        let hasLocalProxy: Bool = !links.localProxies(plan.facts.networks).isEmpty
-        self.exemptPorts = hasLocalProxy ? Set(links.servers.filter { $0.address == nil }.map(\.port)).sorted() : []
+        self.hasLocalProxy = !links.localProxies(plan.facts).isEmpty
+        let portsOfNames: [Int] = Set(links.servers.filter { $0.address == nil }.map(\.port)).sorted()
+        self.exemptNodeTraffic = self.hasLocalProxy ? portsOfNames.map { Traffic(.tcp, $0...$0) } : []
     }
 
     func ranges(_ reason: Reason) -> [CIDR] { self.entries.filter { $0.reason == reason }.flatMap(\.ranges) }

@@ -1,5 +1,6 @@
 import Addresses
 import Netlink
+import Support
 import TunnelWire
 
 /// The guard: what belongs in the tunnel and is about to leave by another interface is counted and dropped.
@@ -14,13 +15,13 @@ extension NodeRules {
     }
 
     private static let leak = Statement.goto("leak")
+    /// The other servers wait as long for one that is being upgraded.
+    private static let suspensionSeconds: Int = 15
 
     mutating func addGuard() {
         var rules: [Ruleset.Rule] = self.linkGuardRules + [self.device, "lo"].map { [.outputInterface($0), .return] }
         for family in self.families {
-            if let controller = family.plan.fallback, let lan = family.plan.facts.interfaceNames[controller.interface] {
-                rules.append([.outputInterface(lan), .destination(in: family.nodes), .nextHop(in: family.hosts), .return])
-            }
+            rules += self.fallbackRules(family)
             rules.append([.destination(in: family.nodes), Self.leak])
             if self.input.isRemote { rules += self.workerRules(family) }
             if self.input.side == .server { rules += self.controllerRules(family) }
@@ -32,9 +33,26 @@ extension NodeRules {
 
     private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 }
 
+    private func fallbackRules(_ family: Family) -> [Ruleset.Rule] {
+        guard let controller = family.plan.fallback, let lan = family.plan.facts.interfaceNames[controller.interface] else {
+            return []
+        }
+        let overLAN: Ruleset.Rule = [.outputInterface(lan), .destination(in: family.nodes)]
+        let permission: Ruleset.Rule = overLAN + [.nextHop(in: family.hosts), .return]
+        guard self.input.fallback == .suspended else { return [permission] }
+        let suspended = Ruleset.NamedSet("upgrade", expiring: controller.address, seconds: Self.suspensionSeconds)
+        return [overLAN + [.nextHop(in: suspended), .drop], permission]
+    }
+
     private func workerRules(_ family: Family) -> [Ruleset.Rule] {
         // A CNI may announce an address that no server knows.
         var rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { [.source(in: family.own)] + $0.match + [Self.leak] }
+        // A CNI may also send from another address than the node address.
+        for (index, sender) in family.plan.facts.vxlanSenders.enumerated() where sender.address != family.plan.assignment.address
+        {
+            let source = Ruleset.NamedSet("vxlan_source_\(index)", family.family, ranges: [CIDR(sender.address)])
+            rules.append([.source(in: source)] + Traffic(.udp, sender.port...sender.port).match + [Self.leak])
+        }
         // A connection that began in the tunnel may have outlived its entry. At its first packet, NAT may yet choose another source.
         let afterFirstPacket: [Ruleset.Rule] = [[.confirmed], [.transport(.tcp), .tcpAcknowledgement]]
         for interface in self.outerInterfaces {
@@ -43,6 +61,10 @@ extension NodeRules {
             }
         }
         rules += Self.exemptions(for: family.list.clearPaths(family.plan.facts), family.family)
+        // `listed` would replace the mark by which a CNI tells a pod's caller.
+        if let kept = family.ownRoutes {
+            rules += PodInterfaces.patterns.map { [.outputInterface($0), .destination(in: kept), .return] }
+        }
         let isListed = Statement.destination(in: family.listed)
         return rules + [[isListed, .jump("listed")], [isListed, self.isMarked, Self.leak]]
     }
@@ -78,16 +100,16 @@ extension NodeRules {
         let dropping: [Ruleset.Rule] = counting + [[.drop]]
         // With br_netfilter, the hook also sees what other machines exchange over a bridge of this one, such as its VMs.
         var rules: [Ruleset.Rule] = self.each { family in
-            let routers: [CIDR] = Set(family.plan.facts.routes.flatMap(\.gateways)).map { CIDR($0) }.sorted(by: CIDR.precedes)
-            return [[.outputBridge, .nextHopOutside(.init("routers", family.family, ranges: routers)), .return]]
+            let addresses: [IPAddress] = family.plan.ownAddresses + family.plan.facts.addresses.map(\.address)
+            let local = Ruleset.NamedSet(
+                "local", family.family, ranges: addresses.withoutDuplicates().map { CIDR($0) }.sorted(by: CIDR.precedes))
+            return [[.outputBridge, .ownPacket, .sourceOutside(local), .return]]
         }
         // A packet for a pod stays on this machine, or passes the guard again inside the overlay.
-        for family in self.families where !family.plan.facts.otherRules.overlaySources.isEmpty {
-            rules.append([
-                .source(in: .init("overlay_sources", family.family, ranges: family.plan.facts.otherRules.overlaySources)),
-                .return,
-            ])
+        let tunnels: [String] = self.families.flatMap(\.plan.facts.otherRules.overlayInterfaces).filter {
+            !PodInterfaces.includes($0)
         }
+        rules += Set(tunnels).subtracting(self.outerInterfaces).sorted().map { [.outputInterface($0), .return] }
         rules += self.lookalikes.flatMap { name in dropping.map { [.outputInterface(name)] + $0 } }
         rules += PodInterfaces.patterns.map { [.outputInterface($0), .return] }
         self.add(.init("leak", rules + dropping))

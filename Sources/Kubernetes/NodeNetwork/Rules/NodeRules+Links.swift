@@ -41,9 +41,12 @@ extension NodeRules {
         let opening: Ruleset.Rule = [.unanswered, self.isLink]
         // kube-proxy's mark shows a Service wherever its endpoint is.
         let service: Ruleset.Rule = opening + [.destinationNAT, .markBits(.max, mask: NodeInput.kubeProxyMark), Self.capture]
-        // The guard cannot match sockets, so a SYN that it would have to judge gets its mark back.
-        let judged: [Statement] = [.destinationNAT] + self.families.map { .destination(in: $0.listed) }
-        return [service] + judged.map { opening + [$0, .mark(0), .setMark(self.input.linkMark)] } + [[self.isLink, .return]]
+        // The guard cannot match sockets, so a SYN that it would not know for a link's by its address gets its mark back.
+        let marking: Ruleset.Rule = [.mark(0), .setMark(self.input.linkMark)]
+        var rules: [Ruleset.Rule] = [service, opening + [.destinationNAT] + marking]
+        rules += self.families.compactMap(\.toLinkEndpoint).map { opening + $0 + [.return] }
+        rules += self.families.map { opening + [.destination(in: $0.listed)] + marking }
+        return rules + [[self.isLink, .return]]
     }
 
     /// The guard's first rules. No link passes them.

@@ -11,11 +11,8 @@ extension NodeRules {
     mutating func addSteering() {
         self.addListed()
         let entry: [Ruleset.Rule] = self.each { family in
-            let kept: [CIDR] = family.list.entries.flatMap(\.keptRanges)
-            let ownRoute: Ruleset.Rule = [.destination(in: .init("own_routes", family.family, ranges: kept)), .return]
-            return (kept.isEmpty ? [] : [ownRoute]) + [
-                [.source(in: family.own), .return], [.destination(in: family.listed), .goto("listed")],
-            ]
+            let ownRoute: [Ruleset.Rule] = family.ownRoutes.map { [[.destination(in: $0), .return]] } ?? []
+            return ownRoute + [[.source(in: family.own), .return], [.destination(in: family.listed), .goto("listed")]]
         }
         let replies: [Ruleset.Rule] = self.families.filter(\.plan.marksReplies).map {
             [.inputInterface(self.device), .source(in: $0.listed), .established, self.mark]
@@ -34,7 +31,7 @@ extension NodeRules {
         rules.append([.established, .return])
         // Conntrack takes a connection for new that is older than itself, such as the SSH session in which join runs.
         rules.append([.ownPacket, .transport(.tcp), .tcpAcknowledgement, .return])
-        rules += self.linksDependencies.map { [.ownPacket] + $0 + [.return] }
+        rules += self.linksDependencies.map { $0 + [.return] }
         // A neighbour that routes through this machine keeps its way, because it may use only Services.
         for interface in self.outerInterfaces {
             rules += Statement.withoutDNAT.map { [.inputInterface(interface), $0, .return] }
@@ -54,12 +51,16 @@ extension NodeRules {
     /// The counterpart of the routing rules that exempt DNS and the links' addresses. A query for the cluster's DNS is not exempt.
     private var linksDependencies: [Ruleset.Rule] {
         let dns: ClosedRange<Int> = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
-        let ports: [Traffic] =
-            [Traffic(.udp, dns), Traffic(.tcp, dns)] + self.families[0].list.exemptPorts.map { Traffic(.tcp, $0...$0) }
-        let endpoints: [Ruleset.Rule] = self.families.filter { !$0.list.exemptEndpoints.isEmpty }.map {
-            [.transport(.tcp), .destination(in: .init("links", $0.family, endpoints: $0.list.exemptEndpoints))]
+        var rules: [Ruleset.Rule] = [Traffic(.udp, dns), Traffic(.tcp, dns)].flatMap { query in
+            Statement.withoutDNAT.map { [.ownPacket] + query.match + [$0] }
         }
-        return ports.flatMap { port in Statement.withoutDNAT.map { port.match + [$0] } } + endpoints
+        for family in self.families {
+            let notFromPods: Ruleset.Rule = PodInterfaces.patterns.map { .otherInputInterface(than: $0) }
+            let origin: Ruleset.Rule = family.list.hasLocalProxy ? notFromPods : [.ownPacket]
+            rules += family.list.exemptNodeTraffic.map { [.destination(in: family.hosts)] + $0.match + origin }
+            if let endpoint = family.toLinkEndpoint { rules.append(endpoint + origin) }
+        }
+        return rules
     }
 
     /// firewalld's `IPv6_rpfilter` asks the routing rules for the way back, at priority 10. By then NAT may have replaced the node

@@ -23,6 +23,18 @@ struct NodeRules {
 
         var family: AddressFamily { self.plan.family }
 
+        /// The listed addresses that keep a route of the machine's own; nil if there are none.
+        var ownRoutes: Ruleset.NamedSet? {
+            let kept: [CIDR] = self.list.entries.flatMap(\.keptRanges)
+            return kept.isEmpty ? nil : .init("own_routes", self.family, ranges: kept)
+        }
+
+        /// It matches a TCP packet for one of the list's `exemptEndpoints`; nil if there are none.
+        var toLinkEndpoint: Ruleset.Rule? {
+            let links = Ruleset.NamedSet("links", self.family, endpoints: self.list.exemptEndpoints)
+            return self.list.exemptEndpoints.isEmpty ? nil : [.transport(.tcp), .destination(in: links)]
+        }
+
         init(_ state: KernelState.Family) {
             let family: AddressFamily = state.plan.family
             self.plan = state.plan
@@ -32,7 +44,9 @@ struct NodeRules {
             self.nodes = .init("nodes", family, ranges: state.list.ranges(.nodeCIDR))
             self.pods = .init("pods", family, ranges: state.plan.knownPodRanges)
             // The other entries for Nodes repeat addresses of `allNodes`.
-            let distinct: [TunnelList.Entry] = state.list.entries.filter { $0.reason == .allNodes || $0.lanHost != nil }
+            let distinct: [TunnelList.Entry] = state.list.steered.filter {
+                $0.reason != .someNodes && $0.reason != .unreachableNodes
+            }
             self.listed = .init("listed", family, ranges: distinct.flatMap { $0.ranges + $0.keptRanges })
         }
     }
@@ -79,7 +93,7 @@ struct NodeRules {
     var outerInterfaces: [String] {
         let names: [String] = self.families.map(\.plan).flatMap { plan in
             plan.facts.outerInterfaces
-                + [plan.neighbouringController.flatMap { plan.facts.interfaceNames[$0.interface] }].compactMap(\.self)
+                + [plan.fallback.flatMap { plan.facts.interfaceNames[$0.interface] }].compactMap(\.self)
         }
         return Set(names).sorted()
     }
@@ -110,22 +124,16 @@ struct NodeRules {
     }
 
     /// An overlay that is sent to another address of a Node gets the address by which the tunnel knows that Node. All other rules
-    /// then see the usual case. DNAT would miss the flows that conntrack knows already, and those that it does not track.
+    /// then see the usual case. DNAT would miss the flows that conntrack knows already, as at an upgrade.
     private mutating func addAnnouncedAddresses() {
         let ipv4: Family = self.families[0]
-        guard !self.input.assignment.announced.isEmpty else { return }
         let carried = RangeSet(ipv4.list.ranges(.nodeCIDR) + ipv4.list.ranges(.allNodes))
         let translations: [IPAddress: IPAddress] = self.input.assignment.announced.filter { announced, node in
             carried.contains(node) && node != self.input.assignment.address && !ipv4.plan.facts.networks.has(announced)
         }
+        guard !translations.isEmpty else { return }
         let map = Ruleset.NamedSet("announced", ipv4Translations: translations)
-        var rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [.translateDestination(by: map)] }
-        // The kernel corrects the outer checksum wrongly while the inner one is pending, unless the packet is yet to be segmented.
-        for overlay in AdmittedTraffic.overlays where overlay.transport == .udp {
-            rules += [ipv4.nodes, ipv4.listed].map {
-                overlay.match + [.destination(in: $0), .ipv4Length(atMost: 1_500), .clearUDPChecksum]
-            }
-        }
+        let rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [.translateDestination(by: map)] }
         self.add(.init("announced", .route, .output, priority: -310, rules))
     }
 }
