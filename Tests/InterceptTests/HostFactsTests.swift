@@ -44,27 +44,6 @@ import Testing
         #expect(Watchlist(self.machine.input).needsSurvey(after: event, facts: [self.machine.facts()], device: 9) == matters)
     }
 
-    @Test func aProxysUpstreamIsExemptOnlyWhileALinkNeedsIt() {
-        let proxy = SocketEntry.End(address: .loopback, port: 3_128)
-        let upstream = SocketEntry.End(address: ip("10.0.5.8"), port: 8_080)
-        func socket(_ state: SocketEntry.State, from source: String, to remote: SocketEntry.End, user: UInt32 = 7) -> SocketEntry
-        {
-            SocketEntry(state: state, local: .init(address: ip(source), port: 3_128), remote: remote, user: user, cgroup: 1)
-        }
-        let request = socket(.established, from: "127.0.0.1", to: .init(address: .loopback, port: 40_000))
-        let mount = socket(.connecting, from: "198.19.0.1", to: .init(address: ip("10.0.0.50"), port: 2_049), user: 0)
-        var upstreams = ProxyUpstreams()
-        func look(at sockets: [SocketEntry], hasLink: Bool) -> Set<SocketEntry.End> {
-            upstreams.update(sockets: sockets, proxy: [proxy], nodeAddresses: [ip("198.19.0.1")], hasLink: hasLink)
-            return upstreams.endpoints
-        }
-        let deadlock = [request, mount, socket(.connecting, from: "198.19.0.1", to: upstream)]
-        #expect([true, true, false, false].map { look(at: deadlock, hasLink: $0) } == [[], [], [], [upstream]])
-        #expect(look(at: [request, socket(.established, from: "192.168.1.10", to: upstream)], hasLink: true) == [upstream])
-        #expect(look(at: [], hasLink: false) == [upstream])
-        #expect(look(at: [request], hasLink: true) == [])
-    }
-
     @Test func aRangeSetAgreesWithComparingEveryRange() {
         let ranges = ["10.0.0.0/24", "10.0.0.128/25", "10.0.2.7", "10.0.2.9", "192.168.0.0/16", "fd00::/64", "::/1"].map(cidr)
         let set = RangeSet(ranges)

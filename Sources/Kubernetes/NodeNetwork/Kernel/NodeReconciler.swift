@@ -54,7 +54,7 @@ struct NodeReconciler: Sendable {
     private var attached: UInt32?
     private(set) var kernel = NodeKernel()
     private var cgroups = PodCgroups()
-    private var upstreams = ProxyUpstreams()
+    private var upstreams = ProxyUpstreams(user: getuid())
     private var survey: Survey?
     /// Nil after a failure, so that everything is repeated.
     private var applied: Applied?
