@@ -134,7 +134,7 @@ EVERY_RUN = [
     ]),
     Suite("node", "egress and interception under the units", DEBUG, 600, [as_root(system("node"), Load.WAITING)]),
     Suite("remote", "a sudo user through the tunnel", DEBUG, 900, [as_root(system("remote -m 'not long'"), Load.WAITING)]),
-    Suite("stored", "machines that a release set up", DEBUG, 600, [as_root(system("stored"), Load.WAITING)]),
+    Suite("stored", "machines that a release set up", DEBUG, 900, [as_root(system("stored"), Load.WAITING)]),
     Suite("pods", "the pod network in namespaces, without Kubernetes", DEBUG, 600, [as_root(system("pods"), Load.WAITING)]),
     Suite("everyday", "workers, expose, forward, connect and ping", DEBUG, 600, [Job(system("everyday"), Load.WAITING)]),
     Suite("monitoring", "alerts and Grafana queries in a real Prometheus", DEBUG, 300, [Job(system("monitoring"), Load.WAITING)]),

@@ -53,12 +53,13 @@ class Events:
         for name in reversed(self.cluster.controllers):
             when = f"while the server of {name} is stopped"
             is_replaceable_gateway = name == "c1" and len(self.cluster.controllers) > 1
-            has_a_neighbour = name in office and len(office) > 1
-            if has_a_neighbour:
+            # A worker may send the packets for a stopped server to the hoster's, which drops them.
+            has_a_fallback = name in office and len(office) > 1 and not self.network.controllers_at(Place.HOSTER)
+            if has_a_fallback:
                 self._wait_for_the_fallback_route(name)
             self.world[name].stop()
             self._hold(when, UNTIL_THE_GATEWAY_CHANGES if is_replaceable_gateway else A_MOMENT)
-            if has_a_neighbour:
+            if has_a_fallback:
                 self.watch.assert_all_arrive(self.senders, when, only=lambda flow: flow.target in (*office, "database"))
             self._start(name)
             self._assert_all_works(f"after the server of {name} was stopped")
