@@ -61,6 +61,11 @@ import Testing
         #expect(Self.exempt(after: [sockets, sockets]) == [])
     }
 
+    @Test func connectionsThatComeAndGoDoNotHideTheUpstream() {
+        let looks = (10...11).map { Self.deadlock + [Self.dial(Self.nas, port: $0)] }
+        #expect(Self.exempt(after: looks) == [Self.upstream])
+    }
+
     @Test func ofTwoDestinationsTheNextRequestTellsWhich() {
         let other = [Self.dial(Self.nas, port: 9)]
         let first = Self.deadlock + other

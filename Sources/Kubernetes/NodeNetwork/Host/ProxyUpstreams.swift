@@ -4,8 +4,9 @@ import Netlink
 /// Finds where a proxy on the worker sends the links, such as the company's proxy behind cntlm. Pure.
 ///
 /// No setting names that address, and `lan_hosts` may contain it. The proxy then waits for the tunnel, and the tunnel for the proxy.
-/// The sockets show that: there is no link, this daemon's request stays unanswered, and all that the proxy has dialled since is one
-/// endpoint, from the node address. An exemption sends packets in the clear, so a less certain case waits for the next request.
+/// The sockets show that: there is no link, this daemon's request stays unanswered, and the connections that the proxy began with it
+/// wait for one endpoint, from the node address.
+/// An exemption sends packets in the clear, so a less certain case waits for the next request.
 struct ProxyUpstreams: Sendable {
     /// This is as close to a process as ss(8) gets without reading other users' descriptors.
     private struct Owner: Equatable {
@@ -24,7 +25,7 @@ struct ProxyUpstreams: Sendable {
     private(set) var endpoints: Set<SocketEntry.End> = []
     /// The local ends of all sockets at the last look.
     private var seen: Set<SocketEntry.End> = []
-    /// For each request at the last look, the sockets that are older.
+    /// For each request at the last look, the local ends of the sockets that the proxy may have opened for it.
     private var requests: [SocketEntry.End: Set<SocketEntry.End>] = [:]
 
     private static let limit: Int = 16
@@ -45,13 +46,17 @@ struct ProxyUpstreams: Sendable {
         let own = Set(sockets.filter { $0.user == self.user && proxy.contains($0.remote) }.map(\.local))
         let accepted: [SocketEntry] = sockets.filter { proxy.contains($0.local) && own.contains($0.remote) }
         let leaving: [SocketEntry] = sockets.filter { $0.local.address != $0.remote.address && !$0.remote.address.isLoopback }
-        for request in accepted where self.endpoints.count < Self.limit {
-            guard let older = self.requests[request.remote] else { continue }
-            let dialled: [SocketEntry] = leaving.filter { Owner(of: $0) == Owner(of: request) && !older.contains($0.local) }
-            let stalled = Set(dialled.filter { $0.state == .connecting && isTunnelled($0) }.map(\.remote))
-            if stalled.count == 1, stalled == Set(dialled.map(\.remote)) { self.endpoints.formUnion(stalled) }
+        var requests: [SocketEntry.End: Set<SocketEntry.End>] = [:]
+        for request in accepted {
+            let ofTheProxy: [SocketEntry] = leaving.filter { Owner(of: $0) == Owner(of: request) }
+            let lasting: [SocketEntry] = ofTheProxy.filter { self.requests[request.remote]?.contains($0.local) ?? false }
+            let candidates: [SocketEntry] = lasting.isEmpty ? ofTheProxy.filter { !self.seen.contains($0.local) } : lasting
+            requests[request.remote] = Set(candidates.map(\.local))
+            let destinations = Set(lasting.map(\.remote))
+            let isStalled: Bool = lasting.allSatisfy { $0.state == .connecting && isTunnelled($0) }
+            if isStalled, destinations.count == 1, self.endpoints.count < Self.limit { self.endpoints.formUnion(destinations) }
         }
-        self.requests = Dictionary(accepted.map { ($0.remote, self.requests[$0.remote] ?? self.seen) }) { first, _ in first }
+        self.requests = requests
         self.seen = Set(sockets.map(\.local))
     }
 }
