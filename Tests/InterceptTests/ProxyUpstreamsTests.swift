@@ -66,6 +66,19 @@ import Testing
         #expect(Self.exempt(after: looks) == [Self.upstream])
     }
 
+    @Test func aBusyProxyShowsItsUpstreamWithTheThirdRequest() {
+        let rounds = (1...3).map { round in
+            Self.request(port: 40_000 + round) + [
+                Self.dial(Self.upstream, port: round),
+                Self.dial(Self.server, from: "192.168.1.10", port: 10 + round, state: .established),
+                Self.dial(.init(address: Self.nas.address, port: round), port: 20 + round),
+            ]
+        }
+        let looks = rounds.flatMap { [$0, $0, $0] }
+        #expect(Self.exempt(after: Array(looks.prefix(7))) == [])
+        #expect(Self.exempt(after: looks) == [Self.upstream])
+    }
+
     @Test func ofTwoDestinationsTheNextRequestTellsWhich() {
         let other = [Self.dial(Self.nas, port: 9)]
         let first = Self.deadlock + other

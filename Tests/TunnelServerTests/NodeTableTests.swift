@@ -44,6 +44,15 @@ import TunnelWire
         try self.route("198.19.0.1", destination, from: .worker(0xC613_0001))
     }
 
+    @Test mutating func aControllerIsRememberedOnlyWhileItsServerIsAbsent() throws {
+        let stopped = try Self.address("10.1.0.4")
+        self.input.nodes = [try Self.node("c5", "10.2.0.5", isControlPlane: true)]
+        #expect(self.input.absentControllers(of: ["c1", "c3", "c4"], earlier: [stopped]) == [stopped])
+        #expect(self.input.absentControllers(of: ["c1", "c3"], earlier: [stopped]) == [])
+        let neverSeen = self.input.absentControllers(of: ["c1", "c3", "c5"], earlier: [])
+        #expect(neverSeen == [try Self.address("10.2.0.5")])
+    }
+
     @Test mutating func ipv6FollowsTheSameTable() throws {
         func fromWorker(_ source: String = "fd6b:3e91:c427::198.19.0.1", to destination: String) throws -> NodeTable.Decision {
             try self.route(source, destination, from: .worker(0xC613_0001))

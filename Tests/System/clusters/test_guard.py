@@ -98,7 +98,7 @@ def test_machines_on_a_bridge_of_the_worker_are_not_its_business(office):
     assert ask("other", INTERNAL["c1"], TRANSFER_PORT) == "vm 10.0.0.12"
     assert ask("w1", INTERNAL["c1"], TRANSFER_PORT) == f"c1 {office.node('w1')}"
     # The guard still judges what the worker itself sends or routes there.
-    wait_for("w1 has seen its address on the bridge", lambda: "10.0.0.1," in run("w1", "nft list set inet gotunnel_nodes local_ip"))
+    wait_for("w1 knows its new address", lambda: "10.0.0.1," in run("w1", "nft list set inet gotunnel_nodes local_ip"))
     office.children.kill("w1")
     run("w1", "ip rule add priority 50 lookup main")
     leaked = count_packets("vm", "prerouting", "meta l4proto udp")

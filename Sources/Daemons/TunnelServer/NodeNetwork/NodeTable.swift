@@ -72,6 +72,15 @@ struct NodeTable: Sendable {
             return used
         }
 
+        /// The addresses that the cluster's other servers may have, if one of them is down and so has no record.
+        func absentControllers(of known: Set<ServerName>, earlier: [IPAddress]) -> [IPAddress] {
+            guard !known.isSubset(of: self.peers.keys) else { return [] }
+            let remembered: [IPAddress] = earlier + self.peers.values.compactMap(\.self)
+            let others: Set<IPAddress> = Set(remembered).filter { $0 != self.internalIP && !self.ownAddresses.contains($0) }
+            guard others.count < known.count else { return earlier }
+            return earlier + (self.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4)
+        }
+
         /// Whether the Node is reached without a client.
         func isHost(_ node: Node) -> Bool {
             node.isControlPlane || !self.tunnelled.contains(node.name) && self.addresses[.worker(node.name)] == nil

@@ -225,8 +225,9 @@ struct ServerNodeNetwork: Sendable {
                 if input.nodes == nil {
                     assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 }
                 }
-                // A dead server has no record.
-                assignment.controllers = assignment.hosts.filter(Set(assignment.controllers + earlier.controllers).contains)
+                let absent: [IPAddress] = input.absentControllers(
+                    of: Set(self.directory.knownPeers.servers.keys), earlier: earlier.controllers)
+                assignment.controllers = assignment.hosts.filter(Set(assignment.controllers + absent).contains)
                 // A stopped neighbour may be back by the time it is needed.
                 assignment.fallbacks = (assignment.fallbacks + earlier.fallbacks.filter(assignment.hosts.contains))
                     .withoutDuplicates()

@@ -4,9 +4,8 @@ import Netlink
 /// Finds where a proxy on the worker sends the links, such as the company's proxy behind cntlm. Pure.
 ///
 /// No setting names that address, and `lan_hosts` may contain it. The proxy then waits for the tunnel, and the tunnel for the proxy.
-/// The sockets show that: there is no link, this daemon's request stays unanswered, and the connections that the proxy began with it
-/// wait for one endpoint, from the node address.
-/// An exemption sends packets in the clear, so a less certain case waits for the next request.
+/// The sockets show that: there is no link, this daemon's request stays unanswered, and a connection that the proxy began at the
+/// same time waits, from the node address. An exemption sends packets in the clear, so a busy proxy must show that several times.
 struct ProxyUpstreams: Sendable {
     /// This is as close to a process as ss(8) gets without reading other users' descriptors.
     private struct Owner: Equatable {
@@ -27,8 +26,13 @@ struct ProxyUpstreams: Sendable {
     private var seen: Set<SocketEntry.End> = []
     /// For each request at the last look, the local ends of the sockets that the proxy may have opened for it.
     private var requests: [SocketEntry.End: Set<SocketEntry.End>] = [:]
+    /// The proxy's connections that were last seen to wait for the tunnel.
+    private var stalled: Set<SocketEntry.End> = []
+    /// For each of their destinations, with how many requests in a row it has been dialled.
+    private var attempts: [SocketEntry.End: Int] = [:]
 
     private static let limit: Int = 16
+    private static let attemptsOfABusyProxy: Int = 3
 
     init(user: UInt32) { self.user = user }
 
@@ -38,25 +42,47 @@ struct ProxyUpstreams: Sendable {
     mutating func update(sockets: [SocketEntry], proxy: Set<SocketEntry.End>, nodeAddresses: [IPAddress], hasLink: Bool) {
         func isTunnelled(_ socket: SocketEntry) -> Bool { nodeAddresses.contains(socket.local.address) }
         guard !hasLink else {
-            self.endpoints.formIntersection(sockets.filter { $0.state == .established && !isTunnelled($0) }.map(\.remote))
-            self.seen = []
-            self.requests = [:]
+            let used: Set<SocketEntry.End> = self.endpoints.intersection(
+                sockets.filter { $0.state == .established && !isTunnelled($0) }.map(\.remote))
+            self = Self(user: self.user)
+            self.endpoints = used
             return
         }
+        let candidates: [SocketEntry] = self.connectionsForWaitingRequests(among: sockets, proxy: proxy)
+        let waiting: [SocketEntry] = candidates.filter { $0.state == .connecting }
+        // A connection that waits outside the tunnel explains the silence.
+        guard waiting.allSatisfy(isTunnelled) else {
+            self.attempts = [:]
+            return
+        }
+        let dialledAgain = Set(waiting.filter { !self.stalled.contains($0.local) }.map(\.remote))
+        if !dialledAgain.isEmpty {
+            self.attempts = Dictionary(uniqueKeysWithValues: dialledAgain.map { ($0, self.attempts[$0, default: 0] + 1) })
+            self.stalled = Set(waiting.map(\.local))
+        }
+        let needed: Int = Set(candidates.map(\.remote)).count == 1 ? 1 : Self.attemptsOfABusyProxy
+        for socket in waiting where self.attempts[socket.remote, default: 0] >= needed && self.endpoints.count < Self.limit {
+            self.endpoints.insert(socket.remote)
+        }
+    }
+
+    /// Those of the proxy's connections that appeared with a request of this daemon, and have lasted since the last look.
+    private mutating func connectionsForWaitingRequests(
+        among sockets: [SocketEntry], proxy: Set<SocketEntry.End>
+    ) -> [SocketEntry] {
         let own = Set(sockets.filter { $0.user == self.user && proxy.contains($0.remote) }.map(\.local))
-        let accepted: [SocketEntry] = sockets.filter { proxy.contains($0.local) && own.contains($0.remote) }
         let leaving: [SocketEntry] = sockets.filter { $0.local.address != $0.remote.address && !$0.remote.address.isLoopback }
         var requests: [SocketEntry.End: Set<SocketEntry.End>] = [:]
-        for request in accepted {
+        var found: [SocketEntry] = []
+        for request in sockets where proxy.contains(request.local) && own.contains(request.remote) {
             let ofTheProxy: [SocketEntry] = leaving.filter { Owner(of: $0) == Owner(of: request) }
             let lasting: [SocketEntry] = ofTheProxy.filter { self.requests[request.remote]?.contains($0.local) ?? false }
             let candidates: [SocketEntry] = lasting.isEmpty ? ofTheProxy.filter { !self.seen.contains($0.local) } : lasting
             requests[request.remote] = Set(candidates.map(\.local))
-            let destinations = Set(lasting.map(\.remote))
-            let isStalled: Bool = lasting.allSatisfy { $0.state == .connecting && isTunnelled($0) }
-            if isStalled, destinations.count == 1, self.endpoints.count < Self.limit { self.endpoints.formUnion(destinations) }
+            found += lasting
         }
         self.requests = requests
         self.seen = Set(sockets.map(\.local))
+        return found
     }
 }

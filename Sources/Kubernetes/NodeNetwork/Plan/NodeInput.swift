@@ -38,8 +38,11 @@ package struct NodeInput: Sendable, Equatable {
         func localProxies(_ facts: HostFacts) -> [SocketEntry.End] {
             self.proxies.compactMap { proxy in
                 guard let address = proxy.address else { return nil }
-                let interface: String? = facts.networks.interface(onLinkWith: address).flatMap { facts.interfaceNames[$0] }
-                let isLocal: Bool = address.isLoopback || facts.networks.has(address) || LANs.isVirtual(interface ?? "")
+                let interface: UInt32? = facts.networks.interface(onLinkWith: address)
+                let isInContainer: Bool =
+                    interface.map { !facts.networks.uplinks.contains($0) && LANs.isVirtual(facts.interfaceNames[$0] ?? "") }
+                    ?? false
+                let isLocal: Bool = address.isLoopback || facts.networks.has(address) || isInContainer
                 return isLocal ? SocketEntry.End(address: address, port: proxy.port) : nil
             }
         }

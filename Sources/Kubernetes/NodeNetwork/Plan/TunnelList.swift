@@ -52,7 +52,7 @@ struct TunnelList: Sendable {
     let exemptEndpoints: [HostPort]
     /// The same at every Node, if a proxy on this machine resolves the servers' names by itself.
     let exemptNodeTraffic: [Traffic]
-    /// That proxy may run in a container, so the exemptions then cover all but pods.
+    /// That proxy may run in a container, so the exemptions then cover containers that are not pods.
     let hasLocalProxy: Bool
 
     init(_ plan: NodePlan) {

@@ -5,6 +5,11 @@ import Settings
 /// The rules that decide what enters a worker's device, where the routing rules cannot: a pod's connection, one to a Service, whose
 /// source was chosen for the ClusterIP, and a datagram.
 extension NodeRules {
+    /// How Docker, Podman, nerdctl, LXC and libvirt name theirs. A proxy on the worker may run behind one.
+    private static let containerBridges: [String] = [
+        "docker*", "br-*", "podman*", "cni-podman*", "nerdctl*", "lxcbr*", "lxdbr*", "virbr*",
+    ]
+
     private var mark: Statement { .mergeMark(self.input.deviceMark, keeping: NodeInput.kubeProxyMark) }
     var isMarked: Statement { .markBits(self.input.deviceMark, mask: ~NodeInput.kubeProxyMark) }
 
@@ -55,10 +60,14 @@ extension NodeRules {
             Statement.withoutDNAT.map { [.ownPacket] + query.match + [$0] }
         }
         for family in self.families {
-            let notFromPods: Ruleset.Rule = PodInterfaces.patterns.map { .otherInputInterface(than: $0) }
-            let origin: Ruleset.Rule = family.list.hasLocalProxy ? notFromPods : [.ownPacket]
-            rules += family.list.exemptNodeTraffic.map { [.destination(in: family.hosts)] + $0.match + origin }
-            if let endpoint = family.toLinkEndpoint { rules.append(endpoint + origin) }
+            let bridges: [String] = family.list.hasLocalProxy ? Self.containerBridges : []
+            var exemptions: [Ruleset.Rule] = family.list.exemptNodeTraffic.flatMap { traffic in
+                Statement.withoutDNAT.map { [.destination(in: family.hosts)] + traffic.match + [$0] }
+            }
+            if let endpoint = family.toLinkEndpoint { exemptions.append(endpoint) }
+            for origin: Statement in [.ownPacket] + bridges.map({ .inputInterface($0) }) {
+                rules += exemptions.map { $0 + [origin] }
+            }
         }
         return rules
     }
