@@ -56,7 +56,7 @@ extension SessionDriver: LinkOwner {
             self.end(.closedByPeer(close))
             return
         }
-        if case .closedByPeer(let close) = cause { self.isPeerRestarting = close.code == .restarting }
+        if case .closedByPeer(let close) = cause { self.peerUpgrade = close.code == .restarting ? .announced : .none }
         self.session.detach(now: self.environment.now)
         self.planTimer()
         self.delegate?.session(self, lostLink: cause)

@@ -73,8 +73,7 @@ package final class SessionDriver {
     var unpumpedDatagramBytes = 0
     /// From the peer's HELLO on the last link. Until a thawed session has a link, the peer is assumed to have all.
     package private(set) var peerCapabilities = UInt64.max
-    /// The peer has closed the last link for a live upgrade or a restart, and has not returned yet.
-    package internal(set) var isPeerRestarting: Bool = false
+    var peerUpgrade: PeerUpgrade = .none
     /// Dials in progress for the peer's streams. Updated by the code that starts them.
     package var dials = 0
     /// OPENs received in this loop iteration.
@@ -137,6 +136,8 @@ package final class SessionDriver {
     package var isPeerDraining: Bool { self.session.isPeerDraining }
     /// Whether there is a link and heartbeats on it are answered.
     package var isResponsive: Bool { self.session.isResponsive(now: self.environment.now) }
+    /// Whether the other end is in a live upgrade, or has only just returned from one.
+    package var isPeerRestarting: Bool { self.peerUpgrade.isUnderWay(now: self.environment.now) }
     /// The time since the other end was last heard, also without a link.
     package var silence: Duration { self.session.silence(now: self.environment.now) }
     /// Whether there is a link and it is not writable.
@@ -172,7 +173,7 @@ package final class SessionDriver {
         }
         self.detachLink()
         self.peerCapabilities = capabilities
-        self.isPeerRestarting = false
+        self.peerUpgrade.linkAttached(now: self.environment.now)
         self.session.peerCarriesFlows(capabilities & HelloCapability.datagrams != 0)
         let replayedBefore = self.session.replayedBytes
         let resumesBefore = self.session.resumes
