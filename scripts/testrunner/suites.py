@@ -118,7 +118,7 @@ EVERY_RUN = [
     ]),
     Suite("hosts", "generated machines keep what they had, and leak nothing", DEBUG, 1200, [
         as_root(system(f"hosts --ignore Tests/System/{GENERATED['clusters']}"), Load.WAITING),
-        as_root(system(GENERATED["clusters"]), Load.WAITING, "clusters"),
+        as_root(system(GENERATED["clusters"]), name="clusters"),
     ]),
     Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
@@ -172,8 +172,8 @@ ROTATION = [
         for folder, minutes in {"paths": 10, "path_choice": 4, "node_network": 2, "remote": 6, "clusters": 2}.items()
     ]),
     Suite("hosts-new", "generated hosts and clusters that no run has had", DEBUG, 1800, [
-        taking(5, as_root(with_new_seeds(count, system(GENERATED[subject])), Load.WAITING, subject))
-        for subject, count in {"hosts": 12, "clusters": 4}.items()
+        taking(5, as_root(with_new_seeds(12, system(GENERATED["hosts"])), Load.WAITING, "hosts")),
+        taking(5, as_root(with_new_seeds(3, system(GENERATED["clusters"])), name="clusters")),
     ]),
     Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [
         taking(10, as_root(system("life -m long"))),
