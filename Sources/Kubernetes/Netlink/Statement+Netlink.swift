@@ -151,7 +151,7 @@ extension NetlinkAttribute {
             "rt", .init(NFTA_RT_KEY, .network(family == .ipv4 ? NFT_RT_NEXTHOP4 : NFT_RT_NEXTHOP6)), .register(NFTA_RT_DREG))
     }
 
-    /// It also corrects the checksums of the IP header and of TCP or UDP.
+    /// The statement also corrects the checksums of the IP header and of TCP or UDP.
     fileprivate static var writeIPv4Destination: Self {
         .expression(
             "payload", .register(NFTA_PAYLOAD_SREG), .init(NFTA_PAYLOAD_BASE, .network(NFT_PAYLOAD_NETWORK_HEADER)),

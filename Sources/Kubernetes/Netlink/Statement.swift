@@ -21,7 +21,7 @@ package enum Statement: Equatable, Sendable {
     case source(in: Ruleset.NamedSet)
     case sourceOutside(Ruleset.NamedSet)
     case destinationPort(ClosedRange<Int>)
-    /// That of the connection's first packet, before DNAT.
+    /// The port is that of the connection's first packet, before DNAT.
     case originalDestinationPort(ClosedRange<Int>)
     case inputInterface(String)
     case otherInputInterface(than: String)
@@ -33,7 +33,7 @@ package enum Statement: Equatable, Sendable {
     case outputBridge
     /// The route's gateway is in the set; without a gateway, the destination.
     case nextHop(in: Ruleset.NamedSet)
-    /// It belongs to a connection that has had a reply, or is an ICMP error about one.
+    /// The packet belongs to a connection that has had a reply, or is an ICMP error about one.
     case established
     case notEstablished
     /// An earlier packet of its connection has passed all hooks, so NAT is decided.
@@ -43,7 +43,7 @@ package enum Statement: Equatable, Sendable {
     /// Packets in the other direction of its connection are sent to an address in the set.
     case answeredAt(Ruleset.NamedSet, isReply: Bool)
     case untracked
-    /// It travels from the initiator of a connection whose destination was rewritten.
+    /// The packet travels from the initiator of a connection whose destination was rewritten.
     case destinationNAT
     /// It travels in either direction of such a connection.
     case rewrittenConnection

@@ -30,7 +30,7 @@ struct NodeTable: Sendable {
         var ordinary: [String: IPAddress] = [:]
         /// The other servers that carry packets now, with their InternalIP if they have one.
         var peers: [ServerName: IPAddress?] = [:]
-        /// Those of their InternalIPs that this machine reaches within its private network.
+        /// The peers' InternalIPs that this machine reaches within its private network.
         var neighbours: Set<IPAddress> = []
         var dialsPeersPrivately: Bool = false
         var reachesLANHosts: Bool = true
