@@ -18,6 +18,11 @@ import Testing
         #expect(situations == Set(MistakeWorld.Situation.allCases))
     }
 
+    @Test func twoRestoresThatEachExpectTheOtherToFollowReportIt() throws {
+        var world = try MistakeWorld(seed: 291)
+        for _ in 0..<25 { try world.step() }
+    }
+
     @Test(arguments: [0, 500, 1_000, 1_500] as [UInt64])
     func randomCommandsDoWhatTheModelSays(firstSeed: UInt64) throws {
         for seed in firstSeed..<firstSeed + 500 {

@@ -199,7 +199,8 @@ struct SimulatedControllers {
             return
         }
         let rival = Rival(name: report.name, installation: report.installation, host: "host", report: report)
-        self.hosts[machine]?.detector.meet(rival, survivors: gate.survivors, now: self.now)
+        let isSurvivor = gate.awaits(report.installation, on: report.timeline?.id)
+        self.hosts[machine]?.detector.meet(rival, isSurvivor: isSurvivor, now: self.now)
     }
 
     private mutating func judge(_ machine: Int) {

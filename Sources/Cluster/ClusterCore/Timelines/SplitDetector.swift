@@ -52,11 +52,11 @@ package struct SplitDetector: Sendable {
     /// The server's port has opened.
     package mutating func start(now: Instant) { self.listensSince = now }
 
-    /// - Parameter survivors: the installations that are to follow this server's restore.
-    package mutating func meet(_ rival: Rival, survivors: Set<WireID>, now: Instant) {
+    /// - Parameter isSurvivor: the rival is to follow this server's restore.
+    package mutating func meet(_ rival: Rival, isSurvivor: Bool, now: Instant) {
         // The operator has agreed on the understanding that it has no leader.
         let isFollowing: Bool = rival.report.map { !$0.hasLeader && $0.refused.isEmpty } ?? true
-        if survivors.contains(rival.installation), isFollowing {
+        if isSurvivor, isFollowing {
             self.meetings[rival.installation] = nil
             return
         }

@@ -38,7 +38,7 @@ final class SplitWatch: Sendable {
         guard hello.cluster == party.cluster, hello.installation != party.installation, party.timeline.separates(hello) else {
             return
         }
-        self.meet(Rival(name: hello.name, installation: hello.installation, host: host))
+        self.meet(Rival(name: hello.name, installation: hello.installation, host: host), on: hello.timeline)
     }
 
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws -> LinkResponse {
@@ -52,12 +52,13 @@ final class SplitWatch: Sendable {
 
     private func meet(_ report: TimelineReport, host: String?) {
         guard report.installation != self.shared.proof.party.installation else { return }
-        self.meet(Rival(name: report.name, installation: report.installation, host: host, report: report))
+        self.meet(
+            Rival(name: report.name, installation: report.installation, host: host, report: report), on: report.timeline?.id)
     }
 
-    private func meet(_ rival: Rival) {
-        let survivors: Set<WireID> = self.shared.proof.party.timeline.survivors
-        self.detector.withLock { $0.meet(rival, survivors: survivors, now: .now) }
+    private func meet(_ rival: Rival, on timeline: WireID?) {
+        let isSurvivor: Bool = self.shared.proof.party.timeline.awaits(rival.installation, on: timeline)
+        self.detector.withLock { $0.meet(rival, isSurvivor: isSurvivor, now: .now) }
     }
 
     private func report(_ view: ClusterView) -> TimelineReport? {

@@ -15,10 +15,16 @@ package struct TimelineGate: Equatable, Sendable {
 
     package init() {}
 
+    /// Whether that server is to follow this restore. One that was itself restored later never does.
+    package func awaits(_ installation: WireID, on timeline: WireID?) -> Bool {
+        self.survivors.contains(installation) && timeline?.high ?? 0 <= self.id?.high ?? 0
+    }
+
     /// Whether a server of this cluster has a state that must not be mixed with this one's.
     package func separates(_ peer: Hello) -> Bool {
         // A server without a cluster has nothing to lose.
-        guard !peer.cluster.isEmpty, peer.timeline != self.id, !self.survivors.contains(peer.installation) else { return false }
+        guard !peer.cluster.isEmpty, peer.timeline != self.id else { return false }
+        guard !self.awaits(peer.installation, on: peer.timeline) else { return false }
         guard !peer.supportsTimelines, self.members.contains(peer.name) else { return true }
         return self.successors[peer.name, default: peer.installation] != peer.installation
     }
