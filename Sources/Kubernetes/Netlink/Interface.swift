@@ -6,6 +6,7 @@ import Glibc
 package struct Interface: Sendable {
     /// An index into the IPv4 settings of an interface, from <linux/ip.h>.
     package enum Sysctl: Int, Sendable {
+        case forwarding = 1
         case reversePathFilter = 8
         case sourceValidMark = 24
         case ignoreRoutesWithLinkDown = 29
@@ -14,6 +15,8 @@ package struct Interface: Sendable {
     package let name: String
     package let index: UInt32
     package let mtu: Int
+    /// Its driver, such as `vxlan`; empty for hardware.
+    package let kind: String
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?
     /// The UDP port to which a VXLAN device sends.
@@ -68,12 +71,15 @@ package struct Interface: Sendable {
         let data = NetlinkAttributes(kind[IFLA_INFO_DATA])
         let source = (data[IFLA_VXLAN_LOCAL] ?? data[IFLA_VXLAN_LOCAL6]).flatMap { IPAddress(packed: $0) }
         self.vxlanPort = Int(data[IFLA_VXLAN_PORT]?.integer(UInt16.self).bigEndian ?? 0)
-        self.vxlanSource = kind[IFLA_INFO_KIND]?.text == "vxlan" ? source : nil
+        self.kind = kind[IFLA_INFO_KIND]?.text ?? ""
+        self.vxlanSource = self.kind == "vxlan" ? source : nil
     }
+
+    package func value(of sysctl: Sysctl) -> UInt32 { self.sysctls.dropFirst(4 * (sysctl.rawValue - 1)).integer(UInt32.self) }
 
     /// Sets the sysctls, by netlink because the units make /proc/sys read-only. Changes nothing that is right already.
     package func bringUp(with sysctls: [Sysctl: UInt32]) throws(KernelError) {
-        let wrong = sysctls.filter { self.sysctls.dropFirst(4 * ($0.key.rawValue - 1)).integer(UInt32.self) != $0.value }
+        let wrong = sysctls.filter { self.value(of: $0.key) != $0.value }
         guard !self.isUp || !wrong.isEmpty else { return }
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         func set(_ family: CInt, _ attribute: NetlinkAttribute) -> NetlinkMessage {

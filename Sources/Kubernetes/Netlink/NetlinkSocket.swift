@@ -2,7 +2,7 @@ import CNetlink
 import Glibc
 
 /// Talks to the kernel, which handles a request within `send`. No method waits for anything else.
-package struct NetlinkSocket: ~Copyable {
+package struct NetlinkSocket: ~Copyable, Sendable {
     package struct Answer {
         package var type: CInt
         var sequence: Int
@@ -85,6 +85,8 @@ package struct NetlinkSocket: ~Copyable {
         _ = self.drain()
         return false
     }
+
+    func subscribe(to group: nfnetlink_groups) { self.set(SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, to: CInt(group.rawValue)) }
 
     /// Without `CAP_NET_ADMIN`, the size stays as it is.
     func setReceiveBuffer(bytes: CInt) { self.set(SOL_SOCKET, SO_RCVBUFFORCE, to: bytes) }

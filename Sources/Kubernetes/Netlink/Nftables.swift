@@ -68,30 +68,44 @@ package enum Nftables {
         return elements
     }
 
-    /// The input chains that drop by default, as `TABLE CHAIN`. Those of iptables-nft are among them.
-    package static func droppingInputChains() throws(KernelError) -> [String] {
+    /// The interfaces to which some table has bound a chain, as in the hook `ingress`.
+    package static func hookedDevices() throws(KernelError) -> Set<String> {
         var request = NetlinkMessage.nftables(NFT_MSG_GETCHAIN, of: "")
-        var chains = Set<String>()
+        var devices = Set<String>()
         request.header = [0, 0, 0, 0]
         request.attributes = []
         try NetlinkSocket(NETLINK_NETFILTER).dump(request) { body in
-            let chain = NetlinkAttributes(body.dropFirst(4))
-            let hook = NetlinkAttributes(chain[NFTA_CHAIN_HOOK])[NFTA_HOOK_HOOKNUM]?.integer(UInt32.self).bigEndian
-            guard hook == UInt32(Ruleset.Chain.Hook.input.rawValue), chain[NFTA_CHAIN_POLICY]?.integer(UInt32.self) == 0 else {
-                return
-            }
-            chains.insert("\(chain[NFTA_CHAIN_TABLE]?.text ?? "") \(chain[NFTA_CHAIN_NAME]?.text ?? "")")
+            let hook = NetlinkAttributes(NetlinkAttributes(body.dropFirst(4))[NFTA_CHAIN_HOOK])
+            let listed: [ArraySlice<UInt8>] = NetlinkAttributes.records(in: hook[NFTA_HOOK_DEVS] ?? []).map { $0.dropFirst(4) }
+            devices.formUnion((listed + [hook[NFTA_HOOK_DEV]].compactMap(\.self)).map(\.text))
         }
-        return chains.sorted()
+        return devices
+    }
+
+    /// Counts from 1, as iptables does. Nil if the rule is gone.
+    package static func position(of handle: UInt64, in chain: TraceEvent.Chain) throws(KernelError) -> Int? {
+        var request = NetlinkMessage.nftables(NFT_MSG_GETRULE, of: chain.table, [.init(NFTA_RULE_CHAIN, .text(chain.name))])
+        request.header = [chain.family.rawValue, 0, 0, 0]
+        var handles: [UInt64?] = []
+        try NetlinkSocket(NETLINK_NETFILTER).dump(request) {
+            handles.append(NetlinkAttributes($0.dropFirst(4))[NFTA_RULE_HANDLE]?.integer(UInt64.self).bigEndian)
+        }
+        return handles.firstIndex(of: handle).map { $0 + 1 }
     }
 
     /// The kernel rolls back a batch that has no end, and answers only the messages that fail.
-    private static func transact(_ messages: [NetlinkMessage], commits: Bool) throws(KernelError) {
+    /// - Returns: the first error, or 0.
+    static func batch(_ messages: [NetlinkMessage], commits: Bool, on socket: borrowing NetlinkSocket) throws(KernelError) -> CInt
+    {
         let header: [UInt8] = [0, 0] + .port(Int(NFNL_SUBSYS_NFTABLES))
         let begin = NetlinkMessage(type: UInt16(NFNL_MSG_BATCH_BEGIN), header: header)
         let end = commits ? [NetlinkMessage(type: begin.type + 1, header: header)] : []
-        let answers = try NetlinkSocket(NETLINK_NETFILTER).exchange([begin] + messages + end)
-        guard let code = answers.compactMap(\.code).first(where: { $0 != 0 }) else { return }
+        return try socket.exchange([begin] + messages + end).compactMap(\.code).first { $0 != 0 } ?? 0
+    }
+
+    private static func transact(_ messages: [NetlinkMessage], commits: Bool) throws(KernelError) {
+        let code: CInt = try Self.batch(messages, commits: commits, on: NetlinkSocket(NETLINK_NETFILTER))
+        guard code != 0 else { return }
         guard code != EPERM else { throw KernelError("change nftables", errno: code) }
         throw KernelError(
             "nftables: \(String(cString: strerror(code))); the kernel needs the modules in docs/install.md")

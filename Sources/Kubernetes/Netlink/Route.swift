@@ -104,6 +104,9 @@ package struct Route: Hashable, Sendable {
         package var source: IPAddress?
         package var mark: UInt32 = 0
         package var udpPort: Int?
+        package var tcpPort: Int?
+        /// Makes it a packet that has arrived on this interface.
+        package var inputInterface: UInt32?
 
         package init(source: IPAddress? = nil, mark: UInt32 = 0, udpPort: Int? = nil) {
             self.source = source
@@ -138,6 +141,10 @@ package struct Route: Hashable, Sendable {
         if let port = flow.udpPort {
             attributes += [.init(RTA_IP_PROTO, [Statement.Transport.udp.rawValue]), .init(RTA_DPORT, .port(port))]
         }
+        if let port = flow.tcpPort {
+            attributes += [.init(RTA_IP_PROTO, [Statement.Transport.tcp.rawValue]), .init(RTA_DPORT, .port(port))]
+        }
+        if let interface = flow.inputInterface { attributes.append(.init(RTA_IIF, .host(interface))) }
         let flags: CInt = (showsEntry ? RTM_F_FIB_MATCH : 0) | (family == .ipv4 ? RTM_F_LOOKUP_TABLE : 0)
         header.replaceSubrange(8..., with: [UInt8].host(flags))
         return NetlinkMessage(type: UInt16(RTM_GETROUTE), header: header, attributes: attributes)

@@ -4,9 +4,13 @@ import CNetlink
 extension Ruleset {
     /// The messages of a transaction that replaces the table.
     var replacement: [NetlinkMessage] {
-        var messages = Self.removal(of: self.table) + [.nftables(NFT_MSG_NEWTABLE, of: self.table)]
+        Self.removal(of: self.table) + [.nftables(NFT_MSG_NEWTABLE, of: self.table)] + self.contents
+    }
+
+    /// The messages that fill the empty table.
+    var contents: [NetlinkMessage] {
         // Before any rule, which may jump to them.
-        messages += self.chains.map { .nftables(NFT_MSG_NEWCHAIN, of: self.table, $0.attributes) }
+        var messages: [NetlinkMessage] = self.chains.map { .nftables(NFT_MSG_NEWCHAIN, of: self.table, $0.attributes) }
         for (index, set) in self.sets.enumerated() { messages += set.messages(table: self.table, id: index) }
         for chain in self.chains {
             messages += chain.rules.map { rule in
@@ -41,9 +45,10 @@ extension Ruleset.Chain {
     fileprivate var attributes: [NetlinkAttribute] {
         let name = NetlinkAttribute(NFTA_CHAIN_NAME, .text(self.name))
         guard let base else { return [name] }
-        let hook: [NetlinkAttribute] = [
+        var hook: [NetlinkAttribute] = [
             .init(NFTA_HOOK_HOOKNUM, .network(base.hook.rawValue)), .init(NFTA_HOOK_PRIORITY, .network(base.priority)),
         ]
+        if let device { hook.append(.init(NFTA_HOOK_DEV, .text(device))) }
         return [name, .init(NFTA_CHAIN_HOOK, nesting: hook), .init(NFTA_CHAIN_TYPE, .text(base.kind.rawValue))]
     }
 }

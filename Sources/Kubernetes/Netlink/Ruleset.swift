@@ -7,6 +7,8 @@ package struct Ruleset: Sendable, Equatable {
     package struct Chain: Equatable, Sendable {
         package enum Hook: Int, Sendable {
             case prerouting, input, forward, output, postrouting
+            /// The chain needs a `device`.
+            case ingress
         }
 
         package enum Kind: String, Sendable {
@@ -17,6 +19,8 @@ package struct Ruleset: Sendable, Equatable {
         /// Nil for a chain that is only jumped to.
         var base: Base?
         package var rules: [Rule]
+        /// The interface of a chain in the hook `ingress`.
+        package var device: String?
 
         package struct Base: Equatable, Sendable {
             package var kind: Kind

@@ -46,6 +46,11 @@ extension Statement {
         case .transparentSocket: [.socket(NFT_SOCKET_TRANSPARENT), .equals([1])]
         case .socketMark(let mark): [.socket(NFT_SOCKET_MARK), .equals(.host(mark))]
         case .boundSocket: [.socket(NFT_SOCKET_WILDCARD), .equals([0])]
+        case .opaqueTransport(let transport):
+            [.meta(NFT_META_L4PROTO), .equals([transport.rawValue], NFT_CMP_GTE), .equals([transport.rawValue], NFT_CMP_LTE)]
+        case .transportField(let offset, let length, let range):
+            [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: offset, length: length)] + Self.isWithin(range, length: length)
+        case .trace: [.immediate([1]), .meta(NFT_META_NFTRACE, NFTA_META_SREG)]
         case .setMark(let mark): [.immediate(.host(mark)), .meta(NFT_META_MARK, NFTA_META_SREG)]
         case .mergeMark(let mark, let kept):
             [.meta(NFT_META_MARK), .bitwise(and: .host(kept), xor: .host(mark & ~kept)), .meta(NFT_META_MARK, NFTA_META_SREG)]
@@ -89,9 +94,13 @@ extension Statement {
     }
 
     private static func isWithin(_ ports: ClosedRange<Int>) -> [NetlinkAttribute] {
-        ports.count == 1
-            ? [.equals(.port(ports.lowerBound))]
-            : [.equals(.port(ports.lowerBound), NFT_CMP_GTE), .equals(.port(ports.upperBound), NFT_CMP_LTE)]
+        Self.isWithin(UInt32(ports.lowerBound)...UInt32(ports.upperBound), length: 2)
+    }
+
+    private static func isWithin(_ range: ClosedRange<UInt32>, length: Int) -> [NetlinkAttribute] {
+        let lowest: [UInt8] = [UInt8].network(range.lowerBound).suffix(length)
+        let highest: [UInt8] = [UInt8].network(range.upperBound).suffix(length)
+        return lowest == highest ? [.equals(lowest)] : [.equals(lowest, NFT_CMP_GTE), .equals(highest, NFT_CMP_LTE)]
     }
 
     private static func hasAny(of bits: [UInt8]) -> [NetlinkAttribute] {

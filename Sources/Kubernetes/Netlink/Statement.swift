@@ -60,7 +60,13 @@ package enum Statement: Equatable, Sendable {
     case socketMark(UInt32)
     /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
     case boundSocket
+    /// As `transport`, but nft(8) does not take what follows for that protocol's fields. It aborts where it fails to, as for IPIP.
+    case opaqueTransport(Transport)
+    /// The big-endian number at that offset from the transport header is in the range.
+    case transportField(offset: Int, length: Int, ClosedRange<UInt32>)
 
+    /// Sets `meta nftrace`, so that the kernel reports every rule that the packet matches.
+    case trace
     case setMark(UInt32)
     /// The same, but the bits of `keeping` stay as they are.
     case mergeMark(UInt32, keeping: UInt32)

@@ -1,0 +1,124 @@
+import Addresses
+import AdminModel
+import Glibc
+import NIOCore
+import Netlink
+import Settings
+import Support
+
+/// Sends a `Probe`. No thread blocks, so many can wait at once. The tag of a connection needs `CAP_NET_ADMIN`, and an echo root.
+package struct ProbeSender: Sendable {
+    package var timeout: Duration
+    /// Opens a socket as socket(2) does, but perhaps in a pod, or with the options of a link.
+    package var open: @Sendable (_ family: CInt, __socket_type, _ transport: CInt) -> CInt = {
+        socket($0, CInt($1.rawValue | SOCK_CLOEXEC.rawValue), $2)
+    }
+    /// Takes a connected socket over, and goes on with it.
+    package var conversation: (@Sendable (CInt) async -> Probe.Outcome)?
+
+    private static let silence = Probe.Outcome(.failed, "no answer in time")
+    /// The values of <linux/tcp.h>: `TCP_REPAIR_OFF_NO_WP` and `TCP_SEND_QUEUE`.
+    private static let (repairOff, sendQueue): (UInt32, UInt32) = (.max, 2)
+    private static let overlayKinds: Set<String> = ["vxlan", "geneve", "ipip"]
+    private static let overlayNames: Set<String> = [NodeNetworkSettings.interface, "cilium_host", "flannel-wg", "wireguard.cali"]
+
+    package init(timeout: Duration) { self.timeout = timeout }
+
+    /// Whether the kernel would send it into the tunnel or the CNI's overlay, and so not into this machine's own network.
+    package static func staysInCluster(_ probe: Probe) -> Bool {
+        var flow = Route.Flow()
+        flow.tcpPort = Int(probe.port)
+        // What the kernel cannot be asked about is not sent.
+        guard probe.kind == .tcp, let address = IPAddress(probe.address), let route = try? Route.lookUp(address, flow),
+            let interface = try? Interface.all().first(where: { $0.index == route.interface })
+        else { return false }
+        return Self.overlayKinds.contains(interface.kind) || Self.overlayNames.contains(interface.name)
+    }
+
+    package func send(_ probe: Probe) async -> Probe.Outcome {
+        guard let target = try? SocketAddress(ipAddress: probe.address, port: Int(probe.port)) else {
+            return Probe.Outcome(.untried, "it is no IP address")
+        }
+        let descriptor: CInt =
+            switch probe.kind {
+            case .tcp: self.open(target.protocol.rawValue, SOCK_STREAM, 0)
+            case .dns: self.open(target.protocol.rawValue, SOCK_DGRAM, 0)
+            case .echo: self.open(target.protocol.rawValue, SOCK_RAW, CInt(probe.isIPv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP))
+            }
+        guard descriptor >= 0, fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0 else {
+            return Probe.Outcome(.untried, "cannot open a socket")
+        }
+        if probe.kind == .tcp { Self.setInitialSequenceNumber(probe.tag, on: descriptor) }
+        let code: CInt = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
+        var outcome: Probe.Outcome = Self.outcome(code)
+        if code == EINPROGRESS { outcome = await self.handshake(on: descriptor) }
+        if code == 0, probe.kind != .tcp { outcome = await self.exchange(probe, on: descriptor) }
+        if outcome.result == .answered, let conversation { return await conversation(descriptor) }
+        close(descriptor)
+        return outcome
+    }
+
+    /// The kernel keeps a sequence number that was set in repair mode, and then connects as usual. Without the privilege it picks its
+    /// own, so that the probe works, but no trace sees it.
+    private static func setInitialSequenceNumber(_ number: UInt32, on descriptor: CInt) {
+        let steps: [(option: CInt, value: UInt32)] = [
+            (TCP_REPAIR, 1), (TCP_REPAIR_QUEUE, Self.sendQueue), (TCP_QUEUE_SEQ, number), (TCP_REPAIR, Self.repairOff),
+        ]
+        for var step in steps { setsockopt(descriptor, CInt(IPPROTO_TCP), step.option, &step.value, 4) }
+    }
+
+    private func handshake(on descriptor: CInt) async -> Probe.Outcome {
+        guard await Self.wait(for: POLLOUT, on: descriptor, until: .now + self.timeout) else { return Self.silence }
+        var code: CInt = 0
+        var size = socklen_t(MemoryLayout<CInt>.size)
+        getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size)
+        return Self.outcome(code)
+    }
+
+    private func exchange(_ probe: Probe, on descriptor: CInt) async -> Probe.Outcome {
+        let request: [UInt8] = probe.kind == .dns ? probe.query : probe.echoRequest
+        guard Glibc.send(descriptor, request, request.count, 0) >= 0 else { return Self.outcome(errno) }
+        let deadline: ContinuousClock.Instant = .now + self.timeout
+        var reply = [UInt8](repeating: 0, count: 64)
+        while await Self.wait(for: POLLIN, on: descriptor, until: deadline) {
+            guard recv(descriptor, &reply, reply.count, 0) >= 0 else { return Self.outcome(errno) }
+            // A raw socket gets all ICMP from that address, and for IPv4 with the IP header.
+            let message: ArraySlice<UInt8> = reply.dropFirst(probe.isIPv6 ? 0 : 20)
+            if probe.kind == .dns || message.dropFirst(4).starts(with: request[4..<12]) { return Probe.Outcome(.answered) }
+        }
+        return Self.silence
+    }
+
+    private static func outcome(_ code: CInt) -> Probe.Outcome {
+        guard code != 0 else { return Probe.Outcome(.answered) }
+        return Probe.Outcome(code == ECONNREFUSED ? .refused : .failed, String(cString: strerror(code)).lowercased())
+    }
+
+    private static func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
+        var entry = pollfd(fd: descriptor, events: Int16(events), revents: 0)
+        while poll(&entry, 1, 0) <= 0 {
+            guard .now < deadline, !Task.isCancelled else { return false }
+            await Task.pause(for: .milliseconds(10))
+        }
+        return true
+    }
+}
+
+extension Probe {
+    package init?(_ kind: Kind, to target: HostPort) {
+        guard let address = target.address else { return nil }
+        self.init(kind, address: "\(address)", port: UInt16(clamping: target.port))
+    }
+
+    /// For the name servers of a name that no zone has. Any answer will do.
+    fileprivate var query: [UInt8] { [0x67, 0x74, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 4] + .network(self.tag) + [0, 0, 2, 0, 1] }
+
+    /// Each number is followed by its complement, so the checksum is always the same. For IPv6 the kernel sets it.
+    fileprivate var echoRequest: [UInt8] {
+        let identifier: [UInt8] = [UInt8].network(self.tag).suffix(2)
+        let start: [UInt8] = [self.isIPv6 ? 128 : 8, 0, 0xF7, 0xFF] + identifier + identifier.map { ~$0 }
+        let request: [UInt8] = start + .network(self.tag) + .network(~self.tag)
+        let padding: Int = Int(self.size ?? 0) - (self.isIPv6 ? 40 : 20) - request.count
+        return request + [UInt8](repeating: 0, count: max(0, padding))
+    }
+}

@@ -1,0 +1,41 @@
+import AdminModel
+import Netlink
+
+extension TraceReport.Obstacle {
+    /// Asks the kernel why its routing has discarded a packet.
+    init(unrouted packet: TraceEvent.Packet, interfaces: [UInt32: Interface]) {
+        var flow = Route.Flow(mark: packet.mark)
+        if packet.transport == Statement.Transport.tcp.rawValue { flow.tcpPort = packet.destinationPort }
+        if packet.transport == Statement.Transport.udp.rawValue { flow.udpPort = packet.destinationPort }
+        // A lookup that cannot be made counts as one that has failed.
+        guard let onward = try? Route.lookUp(packet.destination, flow) else {
+            self.init("there is no route to \(packet.destination)", remedy: "see ip route get \(packet.destination) there")
+            return
+        }
+        guard let input = packet.inputInterface.flatMap({ interfaces[$0] }) else {
+            self.init("routing discards it", remedy: "see ip route get \(packet.destination) mark \(packet.mark) there")
+            return
+        }
+        let command = "ip route get \(packet.destination) from \(packet.source) iif \(input.name)"
+        flow.source = packet.source
+        flow.inputInterface = input.index
+        let isRefused: Bool = (try? Route.lookUp(packet.destination, flow)) == nil
+        let back: Route? = try? Route.lookUp(packet.source)
+        if packet.source.isIPv6 {
+            self.init("routing discards it", remedy: "see the sysctl net.ipv6.conf.all.forwarding and \(command) there")
+        } else if !onward.isLocal, input.value(of: .forwarding) == 0 {
+            self.init("forwarding is off on \(input.name)", remedy: "set the sysctl net.ipv4.ip_forward to 1 there")
+        } else if isRefused, back?.isLocal ?? false {
+            self.init("its source is also that machine's own address", remedy: "find \(packet.source) in ip address there")
+        } else if isRefused, back?.interface != input.index {
+            let way: String = back?.interface.flatMap { interfaces[$0] }.map { "leads by \($0.name)" } ?? "is missing"
+            self.init(
+                "rp_filter drops it, because the route back to \(packet.source) \(way)",
+                remedy:
+                    "correct that route, or set the sysctl net.ipv4.conf.\(input.name.replacing(".", with: "/")).rp_filter to 2 there"
+            )
+        } else {
+            self.init("routing discards it", remedy: "see \(command) there")
+        }
+    }
+}
