@@ -18,7 +18,8 @@ let strict: [SwiftSetting] = [
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
-    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Provisioning", "Recovery", "Settings", "Systemd", "gotunnelctl",
+    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "PacketTrace", "Provisioning", "Recovery", "Settings", "Systemd",
+    "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -209,13 +210,15 @@ let package = Package(
                 "Addresses", "AdminModel", "CNetlink", "Identity", "Instruments", "Netlink", "Settings", "Support",
                 "TunnelPackets", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
             ]),
+        library("PacketTrace", in: .kubernetes, ["Addresses", "AdminModel", "Netlink", "Settings", "Support", "NIOCore"]),
 
         // Daemons
         library(
             "Daemon", in: .daemons,
             [
                 "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Instruments", "Intercept", "Netlink",
-                "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession", "TunnelTransport",
+                "Observability", "PacketTrace", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
+                "TunnelTransport",
                 "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
@@ -230,7 +233,7 @@ let package = Package(
             [
                 "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRecords",
                 "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Instruments", "Intercept", "Kubernetes", "Netlink",
-                "NodeNetwork", "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelPackets",
+                "NodeNetwork", "Observability", "PacketTrace", "Settings", "Support", "Systemd", "TLSProviders", "TunnelPackets",
                 "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
                 "ServiceLifecycle",
             ]),
@@ -240,7 +243,8 @@ let package = Package(
             "Doctor", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Enrolment", "Identity", "Intercept",
-                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "Provisioning", "Settings", "Support", "TLSProviders",
+                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning", "Settings", "Support",
+                "TLSProviders",
                 "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
                 "X509", "Yams",
             ]),
@@ -335,6 +339,7 @@ let package = Package(
             "KubernetesSetupTests",
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings"]),
+        tests("PacketTraceTests", ["Addresses", "Netlink", "PacketTrace"]),
         tests(
             "ProvisioningTests",
             [

@@ -16,6 +16,8 @@ import TunnelWire
         var detailed = Introductions(isEnabled: true)
         (detailed.observedPort, detailed.networks) = (7, NetworkPreferences(avoided: [try #require(CIDR("::/0"))]))
         let messages: [(ControlMessage, UInt8, String)] = [
+            (.inquiry(InquiryFrame(id: 7, body: ByteBuffer(string: "{}"))), 0xB6, "0000000000000007 7b7d"),
+            (.answer(AnswerFrame(id: 7, body: ByteBuffer(string: "{}"))), 0xB7, "0000000000000007 7b7d"),
             (.introductions(detailed), 0xB3, "05 0000 0007 0000 0001 04 3a3a2f30"),
             // What is new follows all that version 0.4.0 reads.
             (.paths(PathReport(locator: dualStack)), 0xB2, "05 0001 00 00 0000 0000 11 01 " + ipv6Bytes),

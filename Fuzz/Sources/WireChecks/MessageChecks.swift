@@ -49,7 +49,9 @@ package enum MessageChecks {
         case 26:
             Self.roundTrip(Introductions.self, input, names: { $0.workers.compactMap(\.name) })
                 ?? Self.controlMessage(.introductions, input)
-        case 27: Self.roundTrip(LinkUsage.self, input) ?? Self.controlMessage(.usage, input)
+        case 27:
+            Self.roundTrip(LinkUsage.self, input) ?? Self.controlMessage(.usage, input) ?? Self.controlMessage(.inquiry, input)
+                ?? Self.controlMessage(.answer, input)
         case 28:
             Self.roundTrip(
                 WorkerReport.self, input, texts: { $0.report.findings.flatMap { [$0.subject, $0.message] } },

@@ -64,6 +64,11 @@ package struct AdminClient: Sendable {
         try await post("/v1/ping", PingRequest(worker: worker), timeout: timeout)
     }
 
+    /// The daemon bounds the wait, and may dial a peer first.
+    package func inquire(_ inquiry: Inquiry, of machine: String) async throws -> InquiryAnswer {
+        try await post("/v1/inquire", InquiryRequest(machine: machine, inquiry: inquiry), timeout: inquiry.timeout + .seconds(6))
+    }
+
     package func announce(_ request: AnnounceRequest) async throws -> AnnounceResult {
         try await post("/v1/announce", request, timeout: timeout)
     }

@@ -24,6 +24,8 @@ package protocol AdminSource: Sendable {
     func takeDialledConnection(_ request: DialledConnectionRequest) async throws -> CInt
     /// Sends one probe on each path: to the Node with this name or address, or from a client, with nil, to its servers.
     func ping(worker: String?) async throws -> [PingProbe]
+    /// Asks a controller or a worker on behalf of `doctor`.
+    func inquire(_ request: InquiryRequest) async throws -> InquiryAnswer
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
     /// has timed out.
     func drain(wait: Bool) async throws -> ActionResult
@@ -87,6 +89,10 @@ extension AdminSource {
     }
 
     package func ping(worker: String?) async throws -> [PingProbe] { throw AdminError.notSupported("this process has no links") }
+
+    package func inquire(_ request: InquiryRequest) async throws -> InquiryAnswer {
+        throw AdminError.notSupported("only a controller can ask another machine")
+    }
 
     package func evict(client: String) async throws -> ActionResult {
         throw AdminError.needsController

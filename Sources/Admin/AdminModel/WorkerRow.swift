@@ -8,6 +8,13 @@ package struct WorkerRow: Codable, Sendable, Equatable {
         case offline
     }
 
+    package enum LinkEnd: String, Codable, Sendable {
+        /// Its packets stopped coming, as when a line or the power fails.
+        case silent
+        /// One end closed or reset it, as when the client stops.
+        case closed
+    }
+
     /// Its session on one server.
     package struct Link: Codable, Sendable, Equatable {
         package var server: String
@@ -49,9 +56,13 @@ package struct WorkerRow: Codable, Sendable, Equatable {
     package var build: String?
     /// What it reports of itself while it is online; left out if there is nothing.
     package var findings: [ReportedFinding]?
+    /// Only while it is offline: what it last reported, and how its last link ended. Left out if this server has not seen that.
+    package var lastFindings: [ReportedFinding]?
+    package var linkEnd: LinkEnd?
 
     private enum CodingKeys: String, CodingKey {
         case name, state, enrolled, lastSeen, version, addr, bytesIn, bytesOut, links, node, nodeAddress, build, findings
+        case lastFindings, linkEnd
     }
 
     package init(

@@ -130,6 +130,15 @@ struct AdminRoutes {
             }
             return try await source.announce(wanted)
         }
+        post("/v1/inquire", router) { request, _ in
+            guard var wanted = try await body(InquiryRequest.self, of: request) else {
+                throw AdminError(
+                    400, "missing body: expected {\"machine\": \"NAME\", \"inquiry\": {\"action\": \"diagnose\", \"probes\": []}}"
+                )
+            }
+            wanted.machine = try Self.nameOrAddress(wanted.machine)
+            return try await source.inquire(wanted)
+        }
         post("/v1/ping", router) { request, _ in
             let worker = try await body(PingRequest.self, of: request)?.worker
             return try await source.ping(worker: try worker.map(Self.nameOrAddress))

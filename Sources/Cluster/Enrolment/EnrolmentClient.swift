@@ -109,9 +109,14 @@ package struct EnrolmentClient: Sendable {
     }
 
     /// Has a server connect to this worker through the node network. Servers before 0.7.0 do not answer.
-    package func callBack(name: String, credential: Token, addresses: [PeerAddress]) async throws(EnrolmentError) -> CallBack {
+    /// - Parameter tag: the connection's initial sequence number, by which the worker can trace it.
+    package func callBack(
+        name: String, credential: Token, addresses: [PeerAddress], tag: UInt32
+    ) async throws(EnrolmentError) -> CallBack {
         let link: RequestLink = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
-        let body: ByteBuffer = try await Self.send(LinkRequest(.callBack), over: link, to: addresses) { _ in
+        let body: ByteBuffer = try await Self.send(
+            LinkRequest(.callBack, body: ByteBuffer(integer: tag)), over: link, to: addresses
+        ) { _ in
             "the servers no longer accept the token of \(name)"
         }.body
         guard let answer = try? JSONDecoder().decode(CallBack.self, from: Data(body.readableBytesView)) else {

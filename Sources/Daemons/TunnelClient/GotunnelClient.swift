@@ -211,6 +211,7 @@ package final class GotunnelClient: Service {
         // Close inherited listeners that are no longer configured.
         self.inherited?.sockets.closeRest()
         let learned = self.loadLearnedServers()
+        try await self.onLoop { self.answerInquiries(on: $0) }
         try await self.onLoop { $0.links.start(learned: learned) }
         try await self.onLoop {
             WorkerReporter(worker: $0, paths: self.measuredPaths) { [weak self = self] in self?.machineFindings ?? [] }.plan()

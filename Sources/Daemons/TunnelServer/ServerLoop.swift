@@ -76,7 +76,7 @@ final class ServerLoop {
                 directory: directory,
                 ports: self.ports, routes: self.routes, logger: logger,
                 serve: { dispatcher.serve($0, of: $1, $2, forClient: $3) },
-                forward: { packets?.forward($0, from: .worker($1)) }))
+                forward: { packets?.forward($0, from: .worker($1)) }, inquiries: shared.inquiries))
         self.relay = RelayService(
             loop: index, instance: shared.instance, rules: rules, cluster: shared.cluster, proof: shared.proof,
             directory: directory, outbound: peers, routes: self.routes, dispatcher: dispatcher, environment: environment

@@ -34,6 +34,7 @@ final class SharedState: Sendable {
     let split = Live(SplitVerdict())
     let enrolment: RecordStore
     let fleetInbox = FleetInbox()
+    let inquiries = PendingInquiries()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
     let egressMetrics = EgressMetrics()

@@ -114,6 +114,8 @@ package enum HelloCapability {
     package static let timelines: UInt64 = 65_536
     /// The sender, a server, also takes packets on the sessions that it has dialled itself.
     package static let packetsBothWays: UInt64 = 131_072
+    /// The sender answers INQUIRY or, as a server, ``LinkRequest/Kind/inquire``.
+    package static let inquiries: UInt64 = 262_144
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

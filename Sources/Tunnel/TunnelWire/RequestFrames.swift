@@ -22,7 +22,10 @@ package struct LinkRequest: WirePayload, Equatable {
         /// With a server's credential: the body and the response each say where a server's state comes from.
         case compareTimelines = 8
         /// Asks the server to connect to the kubelet's port of the link's worker, through the node network.
+        /// The body may have a u32 for the connection's initial sequence number.
         case callBack = 9
+        /// With a server's credential: an inquiry about this server, or about one of its clients.
+        case inquire = 10
     }
 
     /// Bytes of a body, in either direction.

@@ -80,6 +80,8 @@ package enum ControlMessage: Equatable, Sendable {
     case introductions(Introductions)
     case usage(LinkUsage)
     case report(WorkerReport)
+    case inquiry(InquiryFrame)
+    case answer(AnswerFrame)
     /// Only between servers; from a client it is a violation.
     case gossip(Gossip)
 
@@ -106,6 +108,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .introductions: self = .introductions(try Introductions(reading: &payload))
         case .usage: self = .usage(try LinkUsage(reading: &payload))
         case .report: self = .report(try WorkerReport(reading: &payload))
+        case .inquiry: self = .inquiry(try InquiryFrame(reading: &payload))
+        case .answer: self = .answer(try AnswerFrame(reading: &payload))
         case .gossip: self = .gossip(try Gossip(reading: &payload))
         case .cluster: throw WireError(.unexpected, "a control link frame inside a session")
         default: return nil
@@ -134,6 +138,8 @@ package enum ControlMessage: Equatable, Sendable {
         case .introductions(let message): message.frame()
         case .usage(let message): message.frame()
         case .report(let message): message.frame()
+        case .inquiry(let message): message.frame()
+        case .answer(let message): message.frame()
         case .gossip(let message): message.frame()
         }
     }

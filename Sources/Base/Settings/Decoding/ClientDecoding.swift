@@ -46,6 +46,7 @@ struct ClientDecoder {
         decodePlace(into: &settings)
         decodeHeartbeat(into: &settings)
         settings.log = section.logSettings()
+        settings.allowsRemoteDoctor = section.value("remote_doctor", .boolean) ?? true
         decodeBounds(into: &settings)
         section.finish(elsewhere: SettingsKeys.place)
         LegacyNotices(section).client(settings)

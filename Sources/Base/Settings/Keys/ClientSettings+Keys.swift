@@ -38,6 +38,7 @@ extension ClientSettings: KeyedSettings {
             Key("log_level", \.log.level, .live),
             Key("log_format", \.log.format, .restart, or: "log_lang"),
             Key("admin", \.admin, .restart),
+            Key("remote_doctor", \.allowsRemoteDoctor, .live),
             Key("dial_timeout", \.dialTimeout, .live),
             Key("replay_buffer", \.replayBuffer, .restart),
             Key("low_latency", \.isLowLatency, .restart),

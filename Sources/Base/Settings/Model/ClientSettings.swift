@@ -52,6 +52,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var stateDirectory: String
     package var log = LogSettings()
     package var admin: AdminSettings
+    /// Whether `doctor` on a controller may have this client run its checks, trace a probe and send one.
+    package var allowsRemoteDoctor: Bool = true
     /// The longest a dial to a server or a target may take. Default 3 s.
     package var dialTimeout = Duration.seconds(3)
     /// Bytes kept for one session until acknowledged. Nil: 16 MiB, and more on a long path.

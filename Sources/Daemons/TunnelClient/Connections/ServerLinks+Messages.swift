@@ -44,7 +44,8 @@ extension ServerLinks {
         case .introductions(let introductions):
             connection.introductions = introductions
             self.introductionsChanged()
-        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip, .usage, .report: break
+        case .inquiry(let frame): self.onInquiry?(frame, connection)
+        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip, .usage, .report, .answer: break
         }
     }
 

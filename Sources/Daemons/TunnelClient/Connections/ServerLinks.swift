@@ -32,6 +32,7 @@ protocol ServerLinksDelegate: AnyObject {
 /// loop.
 final class ServerLinks {
     weak var delegate: (any ServerLinksDelegate)?
+    var onInquiry: ((InquiryFrame, ServerConnection) -> Void)?
     /// Gets the servers' pod routes; nil without `pod_network`.
     var pods: PodInterception?
     /// Nil without `node_network`.

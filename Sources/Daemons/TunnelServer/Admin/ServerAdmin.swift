@@ -203,6 +203,10 @@ struct ServerAdmin: AdminSource {
         }
     }
 
+    func inquire(_ request: InquiryRequest) async throws -> InquiryAnswer {
+        try await self.server.enrolment.inquiries.ask(request)
+    }
+
     func administer(_ change: ClusterChange) async throws -> ActionResult {
         guard !self.isSingle else {
             throw AdminError.notSupported("this is a single server: configure server.cluster first")

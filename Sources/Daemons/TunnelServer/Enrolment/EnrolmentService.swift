@@ -17,6 +17,7 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
     let writer: RecordWriter
     let rotation: SecretRotation
     let splitWatch: SplitWatch
+    let inquiries: InquiryRouter
     /// The tokens of the ephemeral workers that have been offline for their whole duration, by name.
     let overdue = Live<[String: AuthenticationKey]>([:])
     private let shared: SharedState
@@ -32,8 +33,9 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
 
     init(
         _ shared: SharedState, _ configEnvironment: ConfigEnvironment, access: AccessEnforcer, turns: SerialQueue, key: PeerKey?,
-        voter: Voter
+        voter: Voter, inquiries: InquiryRouter
     ) {
+        self.inquiries = inquiries
         self.writer = RecordWriter(
             engine: shared.cluster, store: shared.enrolment, directory: shared.directory, logger: shared.logger)
         self.rotation = SecretRotation(
@@ -60,6 +62,7 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
         if request.kind == .compareTimelines {
             do { return try await self.splitWatch.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
         }
+        if request.kind == .inquire { return try await self.inquiries.respond(to: request, from: peer) }
         if request.kind == .getLeader {
             guard peer.hello.role == .server else { throw RequestRefusal("only a server may ask this") }
             return LinkResponse(body: ByteBuffer(string: await self.shared.cluster.view().leadership?.leader ?? ""))
@@ -67,7 +70,7 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
         let metadata: Logger.Metadata = ["client": "\(peer.hello.name)", "address": "\(peer.address)"]
         do {
             if request.kind == .listSessions { return try self.sessions(of: peer) }
-            if request.kind == .callBack { return try await self.callBack(peer) }
+            if request.kind == .callBack { return try await self.callBack(peer, tag: request.body.peekInteger()) }
             guard request.kind == .join else {
                 try await self.leave(peer)
                 self.shared.logger.notice("worker has left", metadata: metadata)
@@ -220,9 +223,9 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
         return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(sessions)))
     }
 
-    private func callBack(_ peer: AuthenticatedPeer) async throws -> LinkResponse {
+    private func callBack(_ peer: AuthenticatedPeer, tag: UInt32?) async throws -> LinkResponse {
         _ = try self.enrolledKey(of: peer)
-        let answer: CallBack = await CallBack(dialling: peer.hello.name, from: self.shared)
+        let answer: CallBack = await CallBack(dialling: peer.hello.name, tag: tag, from: self.shared)
         return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(answer)))
     }
 

@@ -35,6 +35,8 @@ struct FleetLedger {
         var hasBeenOffline: Bool = false
         /// A link has timed out since it was last online.
         var hasTimedOut: Bool = false
+        /// What it reported when it was last online.
+        var lastFindings: [DaemonReport.Finding] = []
         /// The version and the address of the session here.
         var description: (version: String, address: String)?
         var listedAt: UInt64
@@ -197,6 +199,8 @@ struct FleetLedger {
         }
         if self.isListed(name, entry) { entry.listedAt = now }
         entry.hasTimedOut = !isOnline && (entry.hasTimedOut || holders.contains { entry.link(at: $0).hasTimedOut })
+        let isReporting: Bool = holders.contains { entry.links[$0]?.isAttached ?? false }
+        if isReporting { entry.lastFindings = entry.report?.findings ?? [] }
         if isOnline, now >= self.trustedFrom { entry.history.lastSeen = now }
     }
 
@@ -298,6 +302,10 @@ struct FleetLedger {
             bytesIn: Int(clamping: traffic.received), bytesOut: Int(clamping: traffic.sent), links: links)
         row.build = build
         row.findings = entry.report?.findings.rows
+        if !entry.isOnline, entry.hasBeenOffline {
+            row.lastFindings = entry.lastFindings.rows
+            row.linkEnd = entry.hasTimedOut ? .silent : .closed
+        }
         return row
     }
 }

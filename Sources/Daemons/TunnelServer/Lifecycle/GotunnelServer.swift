@@ -104,7 +104,8 @@ package final class GotunnelServer: Service {
             services: shared.services, admission: shared.admission, proof: shared.proof, cluster: shared.cluster,
             directory: shared.directory, logger: shared.logger, loops: loops, control: engine.eventLoop)
         self.enrolment = EnrolmentService(
-            shared, configEnvironment, access: self.access, turns: turns, key: key, voter: plan.configuration.voter)
+            shared, configEnvironment, access: self.access, turns: turns, key: key, voter: plan.configuration.voter,
+            inquiries: InquiryRouter(shared, sessions: await loops.bound { $0.sessions }, configuration: path))
         let links = LinkServer(
             party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
             loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },

@@ -1,9 +1,8 @@
 import Addresses
+import AdminModel
 import Enrolment
 import Kubernetes
-import NIOCore
-import NIOPosix
-import TunnelTransport
+import PacketTrace
 import TunnelWire
 
 extension CallBack {
@@ -11,7 +10,8 @@ extension CallBack {
     private static let workersForOrdinaryNode: Int = 3
 
     /// Connects as the apiserver would. A worker can have only its own node address dialled, and only at this one port.
-    init(dialling worker: String, from shared: SharedState) async {
+    /// - Parameter tag: by which the worker traces the connection; see `Probe`.
+    init(dialling worker: String, tag: UInt32?, from shared: SharedState) async {
         self.init(server: shared.name, outcome: .untried)
         self.isNode = shared.routing.watcher?.withView { $0.nodes.objects.values.contains { $0.name == worker } } ?? false
         guard let table: NodeTable = shared.routing.nodes?.current else { return }
@@ -24,13 +24,13 @@ extension CallBack {
         }
         self.running = table.info.own.map(\.ip).filter { $0 != table.assignment?.address }.map(\.description)
         guard let address = table.workers[worker]?.ip else { return }
-        let kubelet = DialTarget(host: "\(address)", port: Node.defaultKubeletPort)
-        let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.any()
-        do {
-            try await TCPProbe.connect(to: kubelet, timeout: Self.timeout, on: loop).get().close(promise: nil)
-            self.outcome = .accepted
-        } catch {
-            self.outcome = ConnectFailure(error, kubelet).code == .connectionRefused ? .refused : .silent
-        }
+        var probe = Probe(.tcp, address: "\(address)", port: UInt16(Node.defaultKubeletPort))
+        probe.tag = tag ?? probe.tag
+        self.outcome =
+            switch await ProbeSender(timeout: Self.timeout).send(probe).result {
+            case .answered: .accepted
+            case .refused: .refused
+            case .failed, .untried: .silent
+            }
     }
 }

@@ -1,3 +1,4 @@
+import AdminModel
 import ClusterAPI
 import Daemon
 import Identity
@@ -24,6 +25,7 @@ final class ClientSession: SessionDelegate {
         let serve: (StreamID, SessionDriver, Open, _ client: String) -> Void
         /// Takes packets from the client with this node address.
         var forward: ([Packet], NodeAddress) -> Void = { _, _ in }
+        var inquiries = PendingInquiries()
 
         var rules: Live<ServerRules> { self.access.rules }
     }
@@ -382,6 +384,9 @@ final class ClientSession: SessionDelegate {
     func session(_ session: SessionDriver, received message: ControlMessage) {
         if case .register(let register) = message { self.received(register) }
         if case .report(let frame) = message { self.received(frame) }
+        if case .answer(let frame) = message {
+            self.dependencies.inquiries.finish(frame.content.id, of: self.name, with: InquiryAnswer(body: frame.content.body))
+        }
         if case .goAway = message { self.onDrain(self) }
         if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
         if case .paths(let report) = message { self.routing.received(report) }

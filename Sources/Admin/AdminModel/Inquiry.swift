@@ -1,0 +1,86 @@
+/// Body of `POST /v1/inquire`.
+package struct InquiryRequest: Codable, Sendable {
+    /// The name or an address of a controller, a worker or its Node.
+    package var machine: String
+    package var inquiry: Inquiry
+
+    private enum CodingKeys: String, CodingKey { case machine, inquiry }
+
+    package init(machine: String, inquiry: Inquiry) {
+        self.machine = machine
+        self.inquiry = inquiry
+    }
+}
+
+/// All that a server can ask of another daemon for `gotunnelctl doctor`. It names no command and no file.
+package struct Inquiry: Codable, Sendable, Equatable {
+    package enum Action: String, Codable, Sendable {
+        /// Run doctor's checks, with the daemon's privileges.
+        case diagnose
+        /// Send the probes, if their way is the tunnel or the CNI's overlay.
+        case send
+        /// Begin to trace the probe. The trace ends by itself unless it is read.
+        case watch
+        /// Report what has become of the probe.
+        case read
+        /// End the trace.
+        case unwatch
+    }
+
+    package static let probeLimit: Int = 64
+
+    package var action: Action
+    package var probes: [Probe]
+    /// How long `send` waits for an answer.
+    package var milliseconds: Int?
+
+    private enum CodingKeys: String, CodingKey { case action, probes, milliseconds }
+
+    package init(_ action: Action, _ probes: [Probe] = [], milliseconds: Int? = nil) {
+        self.action = action
+        self.probes = probes
+        self.milliseconds = milliseconds
+    }
+
+    /// How long a server waits for the answer.
+    package var timeout: Duration { self.action == .diagnose ? .seconds(65) : .seconds(8) }
+}
+
+/// The answer to an `Inquiry`. It has `refusal`, or the field that belongs to the action.
+package struct InquiryAnswer: Codable, Sendable, Equatable {
+    /// A line of doctor's report. The texts are plain, so that a later version may have other checks.
+    package struct Check: Codable, Sendable, Equatable {
+        package var check: String
+        package var status: String
+        package var subject: String?
+        package var message: String
+        package var remedy: String?
+
+        private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy }
+
+        package init(check: String, status: String, message: String) {
+            self.check = check
+            self.status = status
+            self.message = message
+        }
+    }
+
+    /// Encoded, an answer fits into a frame and into a request link's response.
+    package static let sizeLimit: Int = 56 << 10
+
+    /// Why the machine was not reached, or does not do it.
+    package var refusal: String?
+    package var checks: [Check]?
+    /// One for each probe.
+    package var outcomes: [Probe.Outcome]?
+    package var trace: TraceReport?
+
+    private enum CodingKeys: String, CodingKey { case refusal, checks, outcomes, trace }
+
+    package init(refusal: String? = nil, checks: [Check]? = nil, outcomes: [Probe.Outcome]? = nil, trace: TraceReport? = nil) {
+        self.refusal = refusal
+        self.checks = checks
+        self.outcomes = outcomes
+        self.trace = trace
+    }
+}

@@ -1,0 +1,55 @@
+import AdminModel
+import Foundation
+import Support
+
+/// Runs `gotunnelctl doctor` on a daemon's own configuration. As a child, it has the daemon's user and sandbox, and cannot stall it.
+struct OwnDiagnosis: Sendable {
+    private struct Report: Decodable {
+        struct Section: Decodable {
+            let checks: [InquiryAnswer.Check]
+        }
+
+        let daemons: [Section]
+    }
+
+    let configuration: String
+
+    private static let timeout: Duration = .seconds(60)
+    private static let statusesWorstLast: [String] = ["ok", "skipped", "warning", "fault"]
+
+    /// The daemons are links to gotunnelctl, or lie beside it.
+    private static var program: String {
+        guard let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") else { return "gotunnelctl" }
+        return URL(filePath: own).deletingLastPathComponent().appending(path: "gotunnelctl").path
+    }
+
+    func run() async -> InquiryAnswer {
+        // The child must not act as the service.
+        let environment: [String: String] = ProcessInfo.processInfo.environment.filter { name, _ in
+            !["NOTIFY_", "WATCHDOG_", "LISTEN_"].contains(where: name.hasPrefix)
+        }
+        let command: [String] = [
+            Self.program, "doctor", "--json", "--for-server", "--timeout=3", "--config=\(self.configuration)",
+        ]
+        guard let output = await Spawn.output(of: command, environment: environment, limit: 4 << 20, timeout: Self.timeout),
+            let report = try? AdminJSON.decode(Report.self, from: output)
+        else { return InquiryAnswer(refusal: "\(Self.program) is missing there, or did not finish within \(Self.timeout)") }
+        return InquiryAnswer(checks: Self.fitting(report.daemons.flatMap(\.checks)))
+    }
+
+    /// Leaves out the least severe lines until the rest fits into an answer.
+    static func fitting(_ checks: [InquiryAnswer.Check]) -> [InquiryAnswer.Check] {
+        var room: Int = InquiryAnswer.sizeLimit - 1_024
+        let worstFirst: [Int] = Self.statusesWorstLast.reversed().flatMap { status in
+            checks.indices.filter { checks[$0].status == status }
+        }
+        let kept: [Int] = worstFirst.prefix { index in
+            // Texts can always be encoded.
+            room -= ((try? AdminJSON.encode(checks[index]))?.count ?? 0) + 1
+            return room >= 0
+        }
+        let rest = InquiryAnswer.Check(
+            check: "daemon", status: "skipped", message: "\(checks.count - kept.count) more lines did not fit")
+        return kept.sorted().map { checks[$0] } + (kept.count < checks.count ? [rest] : [])
+    }
+}
