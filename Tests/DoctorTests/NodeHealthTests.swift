@@ -18,7 +18,7 @@ import Testing
         let pod = try #require(HostPort("10.244.1.2:80"))
         self.health.pods = answers.map { .init(target: pod, failure: $0 ? nil : "no answer in time") }
         #expect(self.rows.map(\.status) == [status])
-        #expect(NodeHealthDiagnosis.workloads([self.health]).map(\.status) == [status])
+        #expect(NodeHealthDiagnosis.workloads([self.health]).map(\.status) == (status == .ok ? [.ok] : []))
     }
 
     @Test mutating func theLowestLayerThatFailsIsTheCause() {

@@ -24,9 +24,8 @@ import Testing
     }
 
     @Test(arguments: [
-        (NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: false)], droppingChains: ["filter INPUT"]), "ufw is active"),
-        (NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: true)], droppingChains: ["filter INPUT"]), "NetworkPolicies"),
-        (NeighbourFacts(droppingChains: ["filter INPUT"]), "meta mark 0x1000"),
+        (NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: false)]), "ufw is active"),
+        (NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: true)]), "NetworkPolicies"),
         (NeighbourFacts(conflictingRules: ["9: fwmark 0x1000/0x1000 lookup 7"]), "another mark"),
         (NeighbourFacts(isForwarding: false), "net.ipv4.ip_forward"),
         (NeighbourFacts(cni: "05-cilium.conflist"), "eBPF"),

@@ -117,6 +117,9 @@ EVERY_RUN = [
         as_root(system("clusters -m 'not long'"), Load.WAITING),
     ]),
     Suite("changes", "no command strands a machine", DEBUG, 1200, [as_root(system("changes -m 'not long'"), Load.WAITING)]),
+    Suite("diagnosis", "one controller names any machine's rule", DEBUG, 900, [
+        as_root(system("diagnosis -m 'not long'"), Load.WAITING),
+    ]),
     Suite("hosts", "generated machines keep what they had, and leak nothing", DEBUG, 1200, [
         as_root(system(f"hosts --ignore Tests/System/{GENERATED['clusters']}"), Load.WAITING),
         as_root(system(GENERATED["clusters"]), name="clusters"),
@@ -171,7 +174,7 @@ ROTATION = [
     Suite("system-long", "the slow tests of the suites in namespaces", DEBUG, 1200, [
         taking(minutes, as_root(system(f"{folder} -m long"), Load.WAITING, folder))
         for folder, minutes in {
-            "paths": 10, "path_choice": 4, "node_network": 2, "remote": 6, "clusters": 2, "changes": 8}.items()
+            "paths": 10, "path_choice": 4, "node_network": 2, "remote": 6, "clusters": 2, "changes": 8, "diagnosis": 3}.items()
     ]),
     Suite("hosts-new", "generated hosts and clusters that no run has had", DEBUG, 1800, [
         taking(5, as_root(with_new_seeds(12, system(GENERATED["hosts"])), Load.WAITING, "hosts")),
@@ -223,6 +226,9 @@ SCHEDULE = [
         as_root(f"HOSTS_SEEDS={seeds} " + system(GENERATED[subject]), Load.WAITING, f"{subject} {seeds}")
         for subject, spans in {"hosts": ("0-49", "50-99", "100-149", "150-199"), "clusters": ("0-19", "20-39")}.items()
         for seeds in spans
+    ]),
+    Suite("diagnosis-long", "100 generated rules", DEBUG, 3600, [
+        as_root("DIAGNOSIS_SEEDS=0-99 " + system("diagnosis/test_generated.py"), Load.WAITING),
     ]),
     Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [
         Job(IN_FULL + "GOTUNNEL_FLEET=10000 " + swift("EnrolledFleetTests")),

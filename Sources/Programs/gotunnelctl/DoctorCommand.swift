@@ -1,7 +1,9 @@
+import AdminClient
 import AdminModel
 import ArgumentParser
 import Doctor
 import Glibc
+import Provisioning
 import Settings
 
 /// `gotunnelctl doctor`.
@@ -12,8 +14,14 @@ struct DoctorCommand: AsyncParsableCommand {
             Checks every server and client that is configured on this machine, whether it runs or not, and its path to \
             the servers. It changes nothing and disturbs no connection. Run it as root, so that it can read the secrets.
 
+            Where a connection fails, it traces a packet through the kernel, and names the rule that stops it. On a controller \
+            it also traces on the other machines, and with a name it prints that machine's own diagnosis.
+
             Exits 1 if there is a fault. Warnings and skipped checks do not count.
             """)
+
+    @Argument(help: ArgumentHelp("On a controller: the machine to ask instead, by its name or address.", valueName: "name"))
+    var machine: String?
 
     @Option(
         help: ArgumentHelp(
@@ -25,13 +33,20 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("How long to wait for each lookup, connection and answer.", valueName: "duration"))
     var timeout: String = "5s"
 
-    @Flag(help: "On a controller with the node network, try every Node instead of at most 20.")
+    @Flag(help: "On a controller with the node network, try every Node instead of at most 20, and ask those at fault.")
     var nodes = false
+
+    /// A daemon runs it to answer a server.
+    @Flag(help: .hidden)
+    var forServer = false
 
     @Flag(help: "Print JSON.")
     var json = false
 
-    func validate() throws { _ = try parsedTimeout() }
+    func validate() throws {
+        _ = try parsedTimeout()
+        if machine != nil, nodes { throw ValidationError("give a machine's name or --nodes, not both") }
+    }
 
     private func parsedTimeout() throws -> Duration {
         try OptionValue.seconds(timeout, of: "--timeout", atMost: 600, example: "5s")
@@ -39,12 +54,23 @@ struct DoctorCommand: AsyncParsableCommand {
 
     /// A terminal gets one line that is overwritten, and a log about ten.
     private var scope: NodeScope {
-        NodeScope(isComplete: nodes) { [nodes] done, total in
+        var scope = NodeScope(isComplete: nodes) { [nodes] done, total in
             guard nodes else { return }
             let line = "checked \(done) of \(total) Nodes"
             if isatty(STDERR_FILENO) == 1 { return Console.remark((done > 1 ? "\u{1b}[A" : "") + line) }
             if done == total || done.isMultiple(of: max(10, total / 10)) { Console.remark(line) }
         }
+        scope.asksOthers = !forServer
+        return scope
+    }
+
+    private func report(on files: [ConfigurationCheck]) async throws -> DoctorReport {
+        guard let machine else { return await Examination.report(on: files, timeout: try parsedTimeout(), nodes: scope) }
+        guard let server = files.compactMap(\.settings?.server).first else {
+            throw SetupError(
+                .usage, "only a controller can ask another machine, and only as root; run gotunnelctl doctor without a name")
+        }
+        return try await RemoteDiagnosis.report(on: machine, through: AdminClient(socket: server.admin.socket))
     }
 
     func run() async throws {
@@ -53,7 +79,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let files = try ConfigSource.locate(config).map {
                 ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0))
             }
-            report = await Examination.report(on: files, timeout: try parsedTimeout(), nodes: scope)
+            report = try await self.report(on: files)
         } catch let error as SettingsError {
             report = Examination.report(on: error)
         }

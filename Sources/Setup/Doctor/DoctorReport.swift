@@ -1,9 +1,9 @@
 import Support
 
 /// The output of `gotunnelctl doctor`.
-package struct DoctorReport: Sendable, Encodable {
+package struct DoctorReport: Sendable, Codable {
     /// The findings about one daemon, or about a file that does not say which daemon it is for.
-    package struct Section: Sendable, Encodable {
+    package struct Section: Sendable, Codable {
         var config: String
         var role: String?
         var name: String?

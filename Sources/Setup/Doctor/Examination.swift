@@ -55,7 +55,7 @@ package struct Examination: Sendable {
             isRoot: self.environment.userID == 0)
         async let server = self.examine(settings?.server)
         async let client = self.examine(settings?.client)
-        var sections = await [server, client].compactMap(\.self)
+        var sections: [DoctorReport.Section] = await server + [client].compactMap(\.self)
         guard !sections.isEmpty else {
             return [
                 .init(config: path, checks: validity + [Finding(.daemon, .skipped, "the other checks need the configuration")])
@@ -65,9 +65,14 @@ package struct Examination: Sendable {
         return sections
     }
 
-    private func examine(_ settings: ServerSettings?) async -> DoctorReport.Section? {
-        guard let settings else { return nil }
+    /// Returns this server's section, and then those of the machines that it has asked.
+    private func examine(_ settings: ServerSettings?) async -> [DoctorReport.Section] {
+        guard let settings else { return [] }
         let daemon = await self.daemon(.server, settings.admin)
+        // The check `daemon` reports a server that does not answer.
+        let fleet: Fleet? =
+            self.scope.asksOthers && daemon.server != nil
+            ? try? await Fleet(AdminClient(socket: daemon.socket, timeout: self.timeout)) : nil
         // The check `configuration` reports why they cannot be read.
         let credentials = try? settings.credentials(in: self.environment)
         // If the addresses cannot be listed, none counts as this machine's.
@@ -91,16 +96,21 @@ package struct Examination: Sendable {
             findings.append(Finding(.port, .warning, taken.message, remedy: taken.remedy))
             diagnosis.servers.removeAll { $0.target.kind == .advertised && $0.endpoints.contains(where: \.isTranslated) }
         }
-        findings += diagnosis.findings
+        findings += diagnosis.findingsWithLeads
         let isUnrouted: Bool = diagnosis.isUnrouted && diagnosis.findings.hasFault
-        findings += await self.cluster(of: daemon, settings, egress: egress, isUnrouted: isUnrouted)
+        findings += await self.cluster(of: daemon, settings, egress: egress, fleet: fleet, isUnrouted: isUnrouted)
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
-        return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
+        let tracer = Tracer(name: settings.name, fleet: fleet, timeout: self.timeout)
+        let traced: TracedFindings = await tracer.explain(findings, limit: self.scope.traceLimit)
+        let own = DoctorReport.Section(
+            config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: traced.result)
+        guard self.scope.isComplete, let fleet else { return [own] }
+        return [own] + (await RemoteDiagnosis.sections(atFaultIn: traced, besides: settings.name, of: fleet))
     }
 
     /// - Parameter isUnrouted: a fault says that this controller has no route to any other.
     private func cluster(
-        of daemon: DaemonFacts, _ settings: ServerSettings, egress: EgressFacts, isUnrouted: Bool
+        of daemon: DaemonFacts, _ settings: ServerSettings, egress: EgressFacts, fleet: Fleet?, isUnrouted: Bool
     ) async -> [Finding] {
         var findings: [Finding] = QuorumDiagnosis.findings(daemon, configuredEngine: settings.cluster?.engine ?? .embedded)
         if isUnrouted { findings = [Finding(.quorum, .skipped, "needs a route to the other controllers")] }
@@ -112,14 +122,16 @@ package struct Examination: Sendable {
             await HostProbe.rows(of: "workers", matching: "findings=true", daemon, timeout: self.timeout))
         findings += ReportDiagnosis.peers(daemon) + ReportDiagnosis.versions(daemon)
         findings += PathDiagnosis.findings(await self.paths(of: daemon), role: .server)
-        let node: NodeExamination = self.node(
+        var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
+        node.fleet = fleet
         if isUnrouted { return findings + (await node.findings(lacking: "a route to the other controllers")) }
         if daemon.server?.lacksState ?? false { return findings + (await node.findings(lacking: "the cluster's state")) }
         // Where the server's own kubeconfig fails, kubectl would only wait.
         async let hazards: [Finding]? = egress.nodes.isEmpty ? nil : self.hazards(.server)?.controllerFindings()
+        async let kubelets: [Finding]? = self.hazards(.server)?.kubeletFindings(egress, limit: self.scope.isComplete ? .max : 3)
         findings += await node.findings(cluster: egress)
-        return findings + (await hazards ?? [])
+        return findings + (await kubelets ?? []) + (await hazards ?? [])
     }
 
     private func hazards(_ role: Role) -> HazardExamination? {
@@ -132,7 +144,7 @@ package struct Examination: Sendable {
         // The check `configuration` reports why they cannot be read.
         let credentials = try? GotunnelClient.credentials(settings, self.environment)
         let diagnosis: ServerDiagnosis = await self.servers(of: settings, status: daemon.client, link: credentials?.link)
-        var links: [Finding] = diagnosis.findings
+        var links: [Finding] = diagnosis.findingsWithLeads
         if settings.isDialled {
             let evidence = EvidenceProbe(uplink: credentials?.link.uplink ?? Uplink(), timeout: self.timeout)
             links = PathDiagnosis.dialledWorker(
@@ -142,8 +154,9 @@ package struct Examination: Sendable {
 
         let paths: [RouteRow] = await self.paths(of: daemon)
         let usesPort: Bool = settings.isDialled || paths.contains { $0.via == .listener }
-        let node: NodeExamination = self.node(
+        var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort)
+        node.callBack = credentials.flatMap { CallBackProbe($0.link, among: diagnosis.servers) }
 
         var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)]
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: nil)
@@ -164,6 +177,10 @@ package struct Examination: Sendable {
             findings += PathDiagnosis.findings(paths, role: .client)
         }
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
+        let tracer = Tracer(
+            name: settings.name, uplink: credentials?.link.uplink ?? Uplink(), callBack: node.callBack?.outcome,
+            timeout: self.timeout)
+        findings = await tracer.explain(findings, limit: self.scope.traceLimit).result
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
     }
 

@@ -1,15 +1,15 @@
 import Support
 
 /// What a check has found out about one subject. It is one line of the report.
-package struct Finding: Sendable, Equatable, Encodable {
-    package enum Check: String, Sendable, Encodable, CaseIterable {
+package struct Finding: Sendable, Equatable, Codable {
+    package enum Check: String, Sendable, Codable, CaseIterable {
         case configuration, daemon, dns, address, route, port, identity, clock, mtu, congestion, limits, quorum, policy, expiry,
             services
         case interception, egress, kubernetes, kubelet, nodes, pods, workloads, firewall, workers, paths, offload, peers, versions
     }
 
     /// The cases are in order of severity.
-    package enum Status: String, Sendable, Encodable, CaseIterable {
+    package enum Status: String, Sendable, Codable, CaseIterable {
         case ok, skipped, warning, fault
     }
 
@@ -20,6 +20,8 @@ package struct Finding: Sendable, Equatable, Encodable {
     package let message: String
     /// Nil if there is nothing to do, or if the message is another component's and includes the remedy.
     package let remedy: String?
+    /// It is not part of the report.
+    var lead: Lead?
 
     private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy }
 
@@ -30,6 +32,16 @@ package struct Finding: Sendable, Equatable, Encodable {
         self.subject = subject.map { PrintableText.clean($0, limit: 400) }
         self.message = PrintableText.clean(message, limit: 1_000)
         self.remedy = remedy.map { PrintableText.clean($0, limit: 1_000) }
+    }
+
+    /// Another machine may have written the JSON, so its texts are made printable and short like any others.
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        self.init(
+            try container.decode(Check.self, forKey: .check), try container.decode(Status.self, forKey: .status),
+            about: try container.decodeIfPresent(String.self, forKey: .subject),
+            try container.decode(String.self, forKey: .message),
+            remedy: try container.decodeIfPresent(String.self, forKey: .remedy))
     }
 }
 

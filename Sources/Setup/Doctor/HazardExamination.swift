@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import Kubernetes
 import KubernetesSetup
 import Provisioning
 import Settings
@@ -33,6 +34,28 @@ struct HazardExamination: Sendable {
             return await tasks.next() ?? []
         }
         return hazards.map { Finding(.kubernetes, $0) }
+    }
+
+    /// Has the apiserver itself reach kubelets that have answered this machine.
+    func kubeletFindings(_ cluster: EgressFacts, limit: Int) async -> [Finding] {
+        let answering: [Node] = cluster.nodes.filter { node in
+            cluster.kubelets.contains { if case .connected? = $0.outcome { $0.node == node.name } else { false } }
+        }
+        let names: [String] = (answering.filter { !$0.isControlPlane } + answering.filter(\.isControlPlane)).prefix(limit).map(
+            \.name)
+        guard !names.isEmpty else { return [] }
+        guard let access = await KubeletAccess(self.existing) else {
+            return [Finding(.kubelet, .skipped, "the way through the apiserver needs an administrator's kubeconfig")]
+        }
+        let failures: [Finding?] = await names.concurrentMap(width: 4) { name in
+            await access.failure(toReach: name).map {
+                Finding(
+                    .kubelet, .fault, about: name, "answers this machine, but not the apiserver: \($0)",
+                    remedy: "look at the apiserver's proxy, its egress selector and its --kubelet-* flags")
+            }
+        }
+        return failures.compactMap(\.self).limited()
+            .orIfEmpty(Finding(.kubelet, .ok, "the apiserver reaches the kubelet of \(PrintableText.list(names, limit: 5))"))
     }
 
     func workerFindings(_ daemon: DaemonFacts) async -> [Finding] {

@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Kubernetes
 import Netlink
 import Provisioning
 import Settings
@@ -16,6 +17,10 @@ struct NodeExamination: Sendable {
     let isRoot: Bool
     let timeout: Duration
     let scope: NodeScope
+    /// On a controller, if it may ask other machines.
+    var fleet: Fleet?
+    /// On a worker that a server answers.
+    var callBack: CallBackProbe?
 
     /// Skips what would fail only for that lack. The firewall is still examined, because it may be the cause.
     func findings(lacking lack: String) async -> [Finding] {
@@ -38,7 +43,8 @@ struct NodeExamination: Sendable {
                 daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout, scope: self.scope
             )
             .facts()
-            if let cluster, facts.routes.contains(where: { $0.via == .local }) {
+            let isUp: Bool = facts.routes.contains { $0.via == .local }
+            if let cluster, isUp {
                 nodes = await NodeHealthProbe(cluster: cluster, routes: facts.routes, scope: self.scope, timeout: self.timeout)
                     .facts()
                 findings = NodeHealthDiagnosis.rows(nodes, total: cluster.nodes.count)
@@ -50,6 +56,7 @@ struct NodeExamination: Sendable {
             let offline: [String] = self.daemon.server?.workers?.offlineNames ?? []
             facts.routes.removeAll { $0.client.map(offline.contains) ?? false }
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role) + findings
+            if isUp { findings += await self.reachFindings(facts, nodes: nodes, cluster: cluster) }
         }
         if let cluster {
             let unreached = Set<String>(nodes.filter(NodeHealthDiagnosis.explainsKubelet).map(\.node.name))
@@ -60,6 +67,28 @@ struct NodeExamination: Sendable {
                 Finding(.nodes, .skipped, "--nodes needs a controller whose node network is up, and that lists Nodes"))
         }
         return findings + (await self.podFindings(remotePods: cluster?.workerPods ?? [], nodes: nodes))
+    }
+
+    /// The connections that others open: the workers' from a controller, and a controller's from a worker.
+    private func reachFindings(_ facts: NodeNetworkFacts, nodes: [NodeHealth], cluster: EgressFacts?) async -> [Finding] {
+        let probe = ReachProbe(routes: facts.routes, timeout: self.timeout)
+        async let own: [Reach] = probe.fromHere()
+        guard let cluster else {
+            let address: String? = facts.routes.first { $0.via == .local && !$0.isIPv6 }?.destination
+            guard let callBack, let kubelet = HostPort("\(address ?? ""):\(Node.defaultKubeletPort)") else {
+                return ReachDiagnosis.findings(await own)
+            }
+            return ReachDiagnosis.callBack(await callBack.outcome(tag: .random(in: Probe.tags)), to: kubelet)
+                + ReachDiagnosis.findings(await own)
+        }
+        guard let fleet else { return ReachDiagnosis.findings(await own) }
+        // What does not answer here is reported as that, and not once more for each worker.
+        let node: NodeHealth? = nodes.first { $0.node.internalIPv4 == facts.internalIP && $0.hasKubelet }
+        let kubelet: HostPort? = node.flatMap { health in
+            facts.internalIP.flatMap { HostPort(host: .address($0), port: health.node.kubeletPort) }
+        }
+        let ports: [HostPort] = cluster.apiservers.filter { $0.address == facts.internalIP } + [kubelet].compactMap(\.self)
+        return ReachDiagnosis.findings(await own + probe.fromWorkers(probe.plan(for: nodes, own: ports), of: fleet))
     }
 
     /// - Parameter routes: those of the pod network.

@@ -42,11 +42,11 @@ def test_a_cloud_images_rule_is_named_with_its_remedy(pair):
     run("w1", "iptables -A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT", "iptables -A INPUT -i lo -j ACCEPT",
         "iptables -A INPUT -j REJECT --reject-with icmp-host-prohibited")
     assert ask("c1", address, KUBELET_PORT) == "OSError"
-    for line in doctor(pair.w1, "firewall"):
-        assert 'rule "-A INPUT -j REJECT --reject-with icmp-host-prohibited"' in line
-        run("w1", re.search(r'run "(.*)"', line)[1])
+    (line,) = (line for line in doctor(pair.w1, "nodes") if line.startswith("fault"))
+    assert 'rule "-A INPUT -j REJECT --reject-with icmp-host-prohibited"' in line
+    run("w1", re.search(r'run "(.*)"', line)[1])
     assert ask("c1", address, KUBELET_PORT).startswith("w1 ")
-    assert doctor(pair.w1, "firewall") == []
+    assert not any(line.startswith("fault") for line in doctor(pair.w1, "nodes"))
 
 
 def test_each_node_has_a_row_with_its_cause(pair):

@@ -94,10 +94,10 @@ extension SetupReport {
     }
 
     private static func trial(of plan: SetupPlan, over existing: Installation) -> SetupTrial {
-        SetupTrial(existing, record: plan.record) { [machine = existing.machine, name = plan.record.name] in
+        SetupTrial(existing, record: plan.record) { [machine = existing.machine, name = plan.record.name] tag in
             let worker: Installation = try .inspect(.client, on: machine)
             return try await worker.enrolmentClient().callBack(
-                name: name, credential: Token(worker.secret ?? ""), addresses: worker.knownAddresses)
+                name: name, credential: Token(worker.secret ?? ""), addresses: worker.knownAddresses, tag: tag)
         }
     }
 }

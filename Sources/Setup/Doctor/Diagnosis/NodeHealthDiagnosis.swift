@@ -8,6 +8,7 @@ enum NodeHealthDiagnosis {
         var status: Finding.Status = .fault
         var message: String
         var remedy: String?
+        var lead: Lead?
     }
 
     /// - Parameter total: how many Nodes the cluster has.
@@ -26,23 +27,18 @@ enum NodeHealthDiagnosis {
         return Self.isOutOfReach(health)
     }
 
-    private static func isOutOfReach(_ health: NodeHealth) -> Bool { Self.pathProblem(of: health) != nil }
+    static func isOutOfReach(_ health: NodeHealth) -> Bool { Self.pathProblem(of: health) != nil }
 
     /// The workers' pods in sum, for the check `workloads`.
     static func workloads(_ nodes: [NodeHealth]) -> [Finding] {
         let tried = nodes.filter { $0.route != nil && !$0.pods.isEmpty && !Self.isOutOfReach($0) }
-        let silent = tried.filter { $0.reachedPod == nil }
-        var findings = tried.compactMap(\.reachedPod).prefix(1).map {
-            Finding(.workloads, .ok, "reaches a pod across the tunnel at \($0)")
+        // The row of a Node whose pods do not answer says so.
+        guard tried.isEmpty else {
+            return tried.compactMap(\.reachedPod).prefix(1).map {
+                Finding(.workloads, .ok, "reaches a pod across the tunnel at \($0)")
+            }
         }
-        if !silent.isEmpty {
-            findings.append(
-                Finding(
-                    .workloads, silent.contains { Self.podProblem(of: $0)?.status == .fault } ? .fault : .warning,
-                    "does not reach a pod on \(silent.map(\.node.name).joined(separator: ", "))", remedy: "see the check nodes"))
-        }
-        return findings.orIfEmpty(
-            Finding(.workloads, .skipped, "a pod across the tunnel was not tried: no Service has one on a Node that answers"))
+        return [Finding(.workloads, .skipped, "a pod across the tunnel was not tried: no Service has one on a Node that answers")]
     }
 
     private static func row(_ health: NodeHealth) -> Finding {
@@ -52,10 +48,32 @@ enum NodeHealthDiagnosis {
             ?? [Self.kubeletProblem(of: health), Self.podProblem(of: health), Self.ipv6Problem(of: health)].compactMap(\.self)
         guard let worst = problems.first(where: { $0.status == .fault }) ?? problems.first else {
             let isChecked = health.hasKubelet || health.echo != .untried
-            return Finding(.nodes, isChecked ? .ok : .skipped, about: subject, Self.summary(of: health))
+            return Finding(.nodes, isChecked ? .ok : .skipped, about: subject, Self.summary(of: health)).with(
+                Self.doubt(about: health))
         }
         return Finding(
-            .nodes, worst.status, about: subject, problems.map(\.message).joined(separator: ", and "), remedy: worst.remedy)
+            .nodes, worst.status, about: subject, problems.map(\.message).joined(separator: ", and "), remedy: worst.remedy
+        ).with(worst.lead)
+    }
+
+    private static func doubt(about health: NodeHealth) -> Lead? {
+        guard let pod = health.pods.first(where: { $0.target == health.reachedPod }), pod.isRefused else { return nil }
+        return Self.lead(toPod: pod.target, health)?.suspecting("its pod \(pod.target) is refused")
+    }
+
+    /// A Node may have another name than its daemon, so the receiver is named by its address.
+    private static func lead(toPod pod: HostPort, _ health: NodeHealth) -> Lead? {
+        var lead = Lead(to: pod, from: health.sourcePod.map { .pod($0) } ?? .host, at: health.node.internalIPv4?.description)
+        lead?.mayMeetPolicy = health.pods.count == 1
+        return lead
+    }
+
+    private static func kubeletLead(_ health: NodeHealth) -> Lead? {
+        health.node.internalIPv4.map { Lead(address: $0, port: health.node.kubeletPort, receiver: "\($0)", speaksTLS: true) }
+    }
+
+    private static func echoLead(to address: IPAddress?, size: Int? = nil, _ health: NodeHealth) -> Lead? {
+        address.map { Lead(kind: .echo, address: $0, size: size, receiver: health.node.internalIPv4?.description) }
     }
 
     private static func summary(of health: NodeHealth) -> String {
@@ -81,7 +99,7 @@ enum NodeHealthDiagnosis {
 
     private static func examine(_ health: NodeHealth) -> String {
         health.route != nil || health.node.isControlPlane
-            ? "run gotunnelctl doctor on \(health.node.name)"
+            ? "run gotunnelctl doctor \(health.node.name)"
             : "it is reached without the tunnel: see whether it is up, and this machine's route to it; behind NAT, it must join as a worker"
     }
 
@@ -95,11 +113,13 @@ enum NodeHealthDiagnosis {
         }
         switch health.echo {
         case .failed(let reason) where !health.hasKubelet && health.reachedPod == nil:
-            return Problem(message: "\(address) does not answer: \(reason)", remedy: Self.examine(health))
+            return Problem(
+                message: "\(address) does not answer: \(reason)", remedy: Self.examine(health), lead: Self.kubeletLead(health))
         case .onlySmall(let size):
             return Problem(
                 message: "\(address) answers small packets, but not one of \(size) bytes",
-                remedy: "compare the MTUs of both machines and of the path between them")
+                remedy: "compare the MTUs of both machines and of the path between them",
+                lead: Self.echoLead(to: address, size: size, health))
         default: return nil
         }
     }
@@ -123,17 +143,20 @@ enum NodeHealthDiagnosis {
         case .failed(let reason) where ipv6.reachedPod == nil:
             // A firewall may drop only ICMP.
             return Problem(
-                status: reachesNoPod ? .fault : .warning, message: "\(address) does not answer: \(reason)", remedy: remedy)
+                status: reachesNoPod ? .fault : .warning, message: "\(address) does not answer: \(reason)", remedy: remedy,
+                lead: ipv6.pods.first.flatMap { Self.lead(toPod: $0.target, health) })
         case .onlySmall(let size):
             return Problem(
                 message: "\(address) answers small packets, but not one of \(size) bytes",
-                remedy: "compare the MTUs of both machines and of the path between them")
+                remedy: "compare the MTUs of both machines and of the path between them",
+                lead: Self.echoLead(to: health.node.internalIPv6, size: size, health))
         default:
             guard reachesNoPod, health.reachedPod != nil || health.pods.isEmpty, let first = ipv6.pods.first else { return nil }
             return Problem(
                 status: ipv6.pods.count == 1 ? .warning : .fault,
                 message: "no pod answers by IPv6 (\(first.target): \(first.failure ?? ""))",
-                remedy: "unless a NetworkPolicy explains it, the CNI's IPv6 overlay is broken: \(remedy)")
+                remedy: "unless a NetworkPolicy explains it, the CNI's IPv6 overlay is broken: \(remedy)",
+                lead: Self.lead(toPod: first.target, health))
         }
     }
 
@@ -147,7 +170,7 @@ enum NodeHealthDiagnosis {
         // Only a worker's doctor examines its own kubelet.
         let remedy: String =
             health.route == nil ? "see whether it runs there, and listens at the InternalIP" : Self.examine(health)
-        return Problem(message: "its kubelet does not answer (\(reason))", remedy: remedy)
+        return Problem(message: "its kubelet does not answer (\(reason))", remedy: remedy, lead: Self.kubeletLead(health))
     }
 
     private static func flannelRemedy(_ health: NodeHealth) -> String {
@@ -170,8 +193,9 @@ enum NodeHealthDiagnosis {
         guard health.reachedPod == nil, let first = health.pods.first else { return nil }
         let example = "\(first.target): \(first.failure ?? "")"
         let remedy = "unless a NetworkPolicy explains it, the CNI's overlay is broken: \(Self.examine(health))"
+        let lead: Lead? = Self.lead(toPod: first.target, health)
         return health.pods.count == 1
-            ? Problem(status: .warning, message: "its only known pod does not answer (\(example))", remedy: remedy)
-            : Problem(message: "none of \(health.pods.count) pods answers (\(example))", remedy: remedy)
+            ? Problem(status: .warning, message: "its only known pod does not answer (\(example))", remedy: remedy, lead: lead)
+            : Problem(message: "none of \(health.pods.count) pods answers (\(example))", remedy: remedy, lead: lead)
     }
 }

@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Kubernetes
 import Provisioning
 import Settings
 
@@ -38,7 +39,8 @@ enum NodeNetworkDiagnosis {
         if let row = facts.routes.first { return Finding(.nodes, .fault, about: Self.device, "is down: \(row.reason ?? "")") }
         guard facts.hasTUN else {
             return Finding(
-                .nodes, .fault, "/dev/net/tun is missing", remedy: "run modprobe tun, or give this container the device")
+                .nodes, .fault, "/dev/net/tun is missing",
+                remedy: "run modprobe tun, or give this container the device; then restart the daemon")
         }
         return facts.absence.map { Finding(.nodes, .skipped, $0) }
             ?? Finding(.nodes, .fault, "the daemon runs without node_network", remedy: "restart it")
@@ -64,7 +66,8 @@ enum NodeNetworkDiagnosis {
             return [
                 Finding(
                     .nodes, .warning, "no controller's kubelet answers through \(Self.device) (\(first.key): \(first.value))",
-                    remedy: "run gotunnelctl doctor on a controller")
+                    remedy: "run gotunnelctl doctor on a controller"
+                ).with(Self.lead(toKubeletAt: first.key))
             ]
         }
         return silent.map { host, reason in
@@ -73,8 +76,12 @@ enum NodeNetworkDiagnosis {
                 remedy:
                     "see its state in gotunnelctl nodes on a controller. If it is on and runs no gotunnel, it needs gotunnelctl invite NAME "
                     + "--node-ip \(host.contains(":") ? "IPV4" : host), or a route; see \"Ordinary Nodes\" in docs/node-network.md"
-            )
+            ).with(Self.lead(toKubeletAt: host)?.suspecting("does not answer through \(Self.device): \(reason)"))
         }.limited()
+    }
+
+    private static func lead(toKubeletAt host: String) -> Lead? {
+        IPAddress(host).map { Lead(address: $0, port: Node.defaultKubeletPort) }
     }
 
     private static func routers(_ facts: NodeNetworkFacts) -> [Finding] {

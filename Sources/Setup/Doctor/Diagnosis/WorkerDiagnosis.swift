@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import Settings
 
@@ -58,7 +59,9 @@ enum WorkerDiagnosis {
             message = "\(error)"
             remedy = nil
         }
-        return Finding(.interception, .fault, about: route.destination, message, remedy: remedy)
+        var lead: Lead? = HostPort(route.destination).flatMap { Lead(to: $0) }
+        lead?.speaksTLS = true
+        return Finding(.interception, .fault, about: route.destination, message, remedy: remedy).with(lead?.suspecting(message))
     }
 
     private static func kubelet(_ facts: WorkerFacts) -> Finding {

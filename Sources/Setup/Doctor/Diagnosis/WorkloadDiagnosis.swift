@@ -1,6 +1,5 @@
 import Addresses
 import Provisioning
-import Settings
 
 /// The checks `workloads` and `firewall`.
 struct WorkloadDiagnosis {
@@ -59,8 +58,10 @@ struct WorkloadDiagnosis {
                 findings.append(Finding(.workloads, .skipped, about: subject, "\(what) was not tried: \(reason)"))
                 continue
             }
+            let lead: Lead? = strays.isEmpty ? self.lead(to: attempt.target, facts) : nil
             guard let failure = attempt.failure else {
-                findings.append(Finding(.workloads, .ok, about: subject, "reaches \(what) at \(attempt.target)"))
+                let doubt: Lead? = attempt.isRefused ? lead?.suspecting("is refused by \(what) at \(attempt.target)") : nil
+                findings.append(Finding(.workloads, .ok, about: subject, "reaches \(what) at \(attempt.target)").with(doubt))
                 continue
             }
             let remedy =
@@ -68,10 +69,20 @@ struct WorkloadDiagnosis {
                 ? self.cause(mayBeUnrouted: attempt.target != facts.apiserver.target) : nil
             findings.append(
                 Finding(
-                    .workloads, .fault, about: subject, "does not reach \(what) at \(attempt.target): \(failure)", remedy: remedy)
+                    .workloads, .fault, about: subject, "does not reach \(what) at \(attempt.target): \(failure)", remedy: remedy
+                ).with(lead)
             )
         }
         return findings
+    }
+
+    /// Nil where ufw or firewalld lacks gotunnel's rules, whose remedy is better than a rule by hand.
+    private func lead(to target: HostPort, _ facts: WorkloadFacts) -> Lead? {
+        guard let pod = facts.pod, self.neighbours.firewalls.allSatisfy(\.isPrepared) else { return nil }
+        var lead = Lead(to: target, from: .pod(pod))
+        if target == pod.dns { lead?.kind = .dns }
+        lead?.speaksTLS = target == pod.apiserver
+        return lead
     }
 
     /// The likeliest first.
@@ -87,19 +98,11 @@ struct WorkloadDiagnosis {
         }
         if !self.neighbours.isForwarding { return "the sysctl net.ipv4.ip_forward is 0: set it to 1" }
         if mayBeUnrouted, self.needs.nodeNetwork != nil {
-            let chain = self.neighbours.firewalls.isEmpty ? self.neighbours.droppingChains.first : nil
-            return chain.map {
-                "the firewall's chain \"\($0)\" drops by default: accept the interface \(NodeNetworkSettings.interface) in it"
-            }
-                ?? "the CNI's overlay carries this: see the check nodes here and on the other Node, then NetworkPolicies"
-        }
-        if self.neighbours.firewalls.isEmpty, let chain = self.neighbours.droppingChains.first, let mark = self.needs.mark {
-            return "the firewall's chain \"\(chain)\" drops by default: accept \"meta mark 0x\(String(mark, radix: 16))\" in it"
+            return "the CNI's overlay carries this: see the check nodes here and on the other Node, then NetworkPolicies"
         }
         if let cni = self.neighbours.cni, cni.contains("cilium") {
             return "the CNI (\(cni)) can bypass netfilter with eBPF: see docs/hosts.md"
         }
-        return
-            "nothing on this host is known to be in the way: check that port, NetworkPolicies, kube-proxy, and doctor on the other Node"
+        return "check that port, NetworkPolicies, kube-proxy, and doctor on the other Node"
     }
 }

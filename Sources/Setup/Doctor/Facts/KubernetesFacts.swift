@@ -63,6 +63,8 @@ struct EgressFacts: Sendable {
     /// By Node, ready TCP endpoints of a few of its pods.
     var pods: [String: [HostPort]] = [:]
     var hasNodeNetwork = false
+    /// Every address at which a Node may dial an apiserver.
+    var apiservers: [HostPort] = []
 
     var nodes: [Node] { if case .nodes(let nodes)? = self.cluster { nodes } else { [] } }
 

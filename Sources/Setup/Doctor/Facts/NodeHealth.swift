@@ -30,7 +30,13 @@ struct NodeHealth: Sendable {
     var kubelet: TLSOutcome?
     var pods: [WorkloadFacts.Attempt] = []
     var ipv6 = IPv6()
+    /// The first of the pods from which its pods were tried; nil for this host.
+    var sourcePod: PodNamespace?
 
-    var reachedPod: HostPort? { self.pods.first { $0.failure == nil }?.target }
+    /// One that accepts the connection is preferred to one that refuses it.
+    var reachedPod: HostPort? {
+        let reached: [WorkloadFacts.Attempt] = self.pods.filter { $0.failure == nil }
+        return (reached.first { !$0.isRefused } ?? reached.first)?.target
+    }
     var hasKubelet: Bool { if case .connected? = self.kubelet { true } else { false } }
 }

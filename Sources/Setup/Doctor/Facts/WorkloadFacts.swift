@@ -7,6 +7,8 @@ struct WorkloadFacts: Sendable {
         var target: HostPort
         /// Nil if it has answered.
         var failure: String?
+        /// Its answer was a refusal, which a rule on the way may have sent too.
+        var isRefused: Bool = false
     }
 
     var address: IPAddress
@@ -17,6 +19,7 @@ struct WorkloadFacts: Sendable {
     var remote: Attempt?
     /// The addresses of pods on other Nodes that have come up.
     var otherPods: [IPAddress] = []
+    var pod: PodNamespace?
 
     var failures: Int { [self.apiserver, self.dns, self.remote].count { $0?.failure != nil } }
 }
@@ -31,10 +34,8 @@ struct NeighbourFacts: Sendable {
 
     /// The active ones of ufw and firewalld.
     var firewalls: [Firewall] = []
-    /// Hand-written rules that block the daemon.
+    /// Hand-written rules that block the daemon's port.
     var blocks: [PlainFirewall.Block] = []
-    /// Each has the form `TABLE CHAIN`.
-    var droppingChains: [String] = []
     /// Other programs' routing rules that collide with gotunnel's.
     var conflictingRules: [String] = []
     var isForwarding = true

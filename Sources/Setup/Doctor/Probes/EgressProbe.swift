@@ -27,6 +27,7 @@ struct EgressProbe {
         let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files)
         facts.cluster = await self.cluster(watcher)
         facts.pods = watcher?.withView { $0.samplePods } ?? [:]
+        facts.apiservers = watcher?.withView { $0.apiserverAddresses(publicHosts: []) } ?? []
         if facts.isDirect ? isRunning : socket != nil && facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
             facts.kubelets = await self.kubelets(
                 of: nodes, socket: socket, byName: !facts.isDirect && facts.apiserver?.dialsByName != false)

@@ -18,10 +18,12 @@ enum NeighbourProbe {
             if !isPrepared, needs != wider { isPrepared = (try? await firewall.accepts(needs)) == true }
             facts.firewalls.append(.init(name: firewall.name, isPrepared: isPrepared))
         }
-        if facts.firewalls.isEmpty { facts.blocks = await PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface) }
+        // No packet can be sent to the port from outside, so its rules are read. A trace finds all others.
+        if facts.firewalls.isEmpty {
+            facts.blocks = await PlainFirewall.blocks(of: FirewallNeeds(port: needs.port), uplink: HostNetworks.defaultInterface)
+        }
         guard let intercept, intercept.isEnabled || needs.nodeNetwork != nil else { return facts }
         // What this user cannot read gives no finding.
-        facts.droppingChains = (try? Nftables.droppingInputChains()) ?? []
         if intercept.isEnabled { facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? [] }
         let forwarding: String = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward") ?? ""
         facts.isForwarding = !forwarding.hasPrefix("0")

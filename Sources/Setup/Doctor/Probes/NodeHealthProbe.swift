@@ -4,20 +4,6 @@ import Kubernetes
 import Synchronization
 import TunnelWire
 
-/// How many Nodes `doctor` tries on a controller with the node network.
-package struct NodeScope: Sendable {
-    let isComplete: Bool
-    let progress: @Sendable (_ done: Int, _ total: Int) -> Void
-
-    /// Unless it is complete.
-    static let limit: Int = 20
-
-    package init(isComplete: Bool, progress: @escaping @Sendable (_ done: Int, _ total: Int) -> Void) {
-        self.isComplete = isComplete
-        self.progress = progress
-    }
-}
-
 /// Tries each Node's address and pods from a controller.
 struct NodeHealthProbe: Sendable {
     let cluster: EgressFacts
@@ -67,10 +53,13 @@ struct NodeHealthProbe: Sendable {
         async let echo = probe.echo(address)
         async let ipv6Echo = [ipv6].compactMap(\.self).concurrentMap { await probe.echo($0) }
         let attempts = await (self.cluster.pods[known.node.name] ?? []).concurrentMap { target -> WorkloadFacts.Attempt in
-            let failures: [String?] = await sources.concurrentMap { await probe.failure(toReach: target, from: $0) }
-            return .init(target: target, failure: failures.contains(nil) ? nil : failures[0])
+            let outcomes: [Probe.Outcome] = await sources.concurrentMap { await probe.connect(to: target, from: $0) }
+            let best: Probe.Outcome =
+                outcomes.first { $0.result == .answered } ?? outcomes.first { $0.failure == nil } ?? outcomes[0]
+            return .init(target: target, failure: best.failure, isRefused: best.result == .refused)
         }
         var health = known
+        health.sourcePod = sources[0]
         health.pods = attempts.filter { $0.target.address?.isIPv6 == false }
         health.ipv6.pods = attempts.filter { $0.target.address?.isIPv6 ?? false }
         let own: [String] = [known.node.internalIPv6, address.node?.uniqueLocal.ip].compactMap { $0?.description }

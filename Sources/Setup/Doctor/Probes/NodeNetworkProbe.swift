@@ -54,7 +54,7 @@ struct NodeNetworkProbe {
         let probe = PathProbe(timeout: self.timeout)
         async let echo: NodeHealth.Echo = probe.echo(host)
         guard let kubelet = HostPort(host: .address(host), port: Node.defaultKubeletPort),
-            let failure = await probe.failure(toReach: kubelet, from: nil)
+            let failure = await probe.connect(to: kubelet, from: nil).failure
         else { return nil }
         switch await echo {
         case .answered, .onlySmall: return nil

@@ -1,6 +1,8 @@
 import Addresses
+import AdminModel
 import Glibc
 import NIOCore
+import PacketTrace
 import Support
 import TunnelTransport
 
@@ -21,7 +23,7 @@ struct PathProbe: Sendable {
         let descriptor: CInt = Self.icmpSocket(for: address)
         guard descriptor >= 0 else { return .untried }
         defer { close(descriptor) }
-        let code = Self.beginConnecting(descriptor, to: address, port: 0)
+        let code = Self.connect(descriptor, to: address)
         guard code == 0 else { return .failed(PodNamespace.describe(code)) }
         guard await self.isEchoed(size: Self.smallSize, on: descriptor, isIPv6: address.isIPv6) else {
             return .failed(PodNamespace.describe(EAGAIN))
@@ -41,7 +43,7 @@ struct PathProbe: Sendable {
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
         // An echo that cannot be sent is no evidence.
-        guard (try? uplink.apply(to: descriptor)) != nil, Self.beginConnecting(descriptor, to: address, port: 0) == 0,
+        guard (try? uplink.apply(to: descriptor)) != nil, Self.connect(descriptor, to: address) == 0,
             ListeningSocket.address(of: descriptor)?.ipAddress == "\(source)"
         else { return false }
         for _ in 0..<Self.echoesInARow {
@@ -52,19 +54,12 @@ struct PathProbe: Sendable {
         return true
     }
 
-    /// Nil if the target accepts or refuses the connection: either answer has come from it.
     /// - Parameter pod: nil for the host itself.
-    func failure(toReach target: HostPort, from pod: PodNamespace?) async -> String? {
-        let domain: CInt = Self.domain(of: target.address ?? .any)
-        let descriptor =
-            pod?.makeSocket(domain, SOCK_STREAM) ?? socket(domain, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return "cannot open a socket" }
-        defer { close(descriptor) }
-        var code = Self.beginConnecting(descriptor, to: target.address ?? .any, port: target.port)
-        if code == EINPROGRESS, await self.wait(for: POLLOUT, on: descriptor, until: .now + self.timeout) {
-            code = Self.option(SO_ERROR, of: descriptor, level: SOL_SOCKET)
-        }
-        return code == 0 || code == ECONNREFUSED ? nil : PodNamespace.describe(code)
+    func connect(to target: HostPort, from pod: PodNamespace?) async -> Probe.Outcome {
+        var sender = ProbeSender(timeout: self.timeout)
+        if let pod { sender.open = { family, type, _ in pod.makeSocket(family, type) } }
+        guard let probe = Probe(.tcp, to: target) else { return Probe.Outcome(.untried, "it is no IP address") }
+        return await sender.send(probe)
     }
 
     private func isEchoed(size: Int, on descriptor: CInt, isIPv6: Bool, attempts: Int = PathProbe.echoesPerTimeout) async -> Bool
@@ -98,12 +93,12 @@ struct PathProbe: Sendable {
     private static func domain(of address: IPAddress) -> CInt { address.isIPv6 ? AF_INET6 : AF_INET }
 
     /// Makes the socket non-blocking. Returns `errno`, or 0.
-    private static func beginConnecting(_ descriptor: CInt, to address: IPAddress, port: Int) -> CInt {
-        guard fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0, let target = try? SocketAddress(ipAddress: "\(address)", port: port)
+    private static func connect(_ descriptor: CInt, to address: IPAddress) -> CInt {
+        guard fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0, let target = try? SocketAddress(ipAddress: "\(address)", port: 0)
         else {
             return EINVAL
         }
-        return target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
+        return target.withSockAddr { Glibc.connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
     }
 
     private func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
@@ -121,4 +116,9 @@ struct PathProbe: Sendable {
         getsockopt(descriptor, level, name, &value, &size)
         return value
     }
+}
+
+extension Probe.Outcome {
+    /// Nil if the target accepts or refuses the connection: either answer has come from it, unless a trace shows otherwise.
+    var failure: String? { self.result == .answered || self.result == .refused ? nil : self.reason ?? "" }
 }

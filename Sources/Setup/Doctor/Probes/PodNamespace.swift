@@ -6,7 +6,7 @@ import NIOPosix
 import Netlink
 
 /// The network namespace of a running pod. Sockets made in it take the path of the pod's own connections.
-struct PodNamespace: Sendable {
+struct PodNamespace: Sendable, Equatable {
     private let path: String
     /// The ClusterIP and port that the pod was given.
     let apiserver: HostPort

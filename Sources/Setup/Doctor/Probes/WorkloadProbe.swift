@@ -33,7 +33,7 @@ struct WorkloadProbe {
         async let others = self.reachesPods ? self.otherPods(from: pod) : (nil, nil, [])
         let (connection, local) = await pod.connect(to: pod.apiserver, SOCK_STREAM, timeout: self.timeout)
         guard let address = local?.address else { return nil }
-        var facts = WorkloadFacts(address: address, apiserver: .init(target: pod.apiserver))
+        var facts = WorkloadFacts(address: address, apiserver: .init(target: pod.apiserver), pod: pod)
         switch connection {
         case .failure(let failure): facts.apiserver.failure = failure.reason
         case .success(let descriptor):
@@ -65,7 +65,10 @@ struct WorkloadProbe {
         }
         let request = self.remotePods.isEmpty ? [0, UInt8(Self.query.count)] + Self.query : []
         var remote = await self.attempt(target, SOCK_STREAM, sending: request, from: pod)
-        if self.isRouted, remote?.failure == PodNamespace.describe(ECONNREFUSED) { remote?.failure = nil }
+        if self.isRouted, remote?.failure == PodNamespace.describe(ECONNREFUSED) {
+            remote?.failure = nil
+            remote?.isRefused = true
+        }
         return (await dns, remote, candidates.compactMap(\.address))
     }
 

@@ -39,7 +39,7 @@ extension SetupTrial {
         guard case .client(let status) = try await self.admin.status() else { return .skipped("no client answers") }
         let agent = NodeAgent(on: self.machine, status: status, routes: try await self.admin.routes())
         // A kubelet's file may be left from another cluster, until `kubeadm reset`. A server before 0.7.0 does not say.
-        let isNode: Bool = (try? await self.callBack())?.isNode ?? false
+        let isNode: Bool = (try? await self.callBack(.random(in: Probe.tags)))?.isNode ?? false
         let targets: [HostPort] = agent.apiservers(endpointHost: self.record.apiserverHost, isNode: isNode)
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "

@@ -24,18 +24,19 @@ extension SetupTrial {
     /// A stateful firewall passes the replies to this machine's connections, and still drops those that others open.
     func tryCallBack() async throws -> Result {
         let answer: CallBack
-        do { answer = try await self.callBack() } catch {
+        do { answer = try await self.callBack(.random(in: Probe.tags)) } catch {
             return .skipped(
                 "no server took the request, which needs version 0.7.0: \(PrintableText.clean("\(error)", limit: 200))")
         }
         let port: Int = Node.defaultKubeletPort
         let failure = "\(answer.server) cannot connect to port \(port) of this machine, where the apiserver reaches the kubelet"
         let remedy = "let this machine's firewall admit what arrives on \(NodeNetworkSettings.interface)"
+        let lead: Lead? = try await self.ownKubelet().flatMap { Lead(to: $0, from: .callBack) }
         switch answer.outcome {
         case .accepted: return .passed
         // Before the kubelet runs, a refusal is the kernel's answer, and so has passed in both directions.
-        case .refused: return try await self.kubeletListens() ? .failed("\(failure): refused; \(remedy)") : .passed
-        case .silent: return .failed("\(failure): no answer; \(remedy)")
+        case .refused: return try await self.kubeletListens() ? .failed("\(failure): refused; \(remedy)", lead) : .passed
+        case .silent: return .failed("\(failure): no answer; \(remedy)", lead)
         case .untried: return .failed("\(answer.server) does not know this worker's node address; run gotunnelctl doctor there")
         }
     }
@@ -43,15 +44,21 @@ extension SetupTrial {
     /// Returns the addresses of machines that are known to run, because silence from one that is switched off proves nothing.
     private func deviceTargets() async throws -> [IPAddress] {
         // A server before 0.7.0 names none.
-        guard self.role == .server else { return (try? await self.callBack())?.running.compactMap { IPAddress($0) } ?? [] }
+        guard self.role == .server else {
+            return (try? await self.callBack(.random(in: Probe.tags)))?.running.compactMap { IPAddress($0) } ?? []
+        }
         return try await self.admin.routes()
             .filter { $0.kind == .nodeNetwork && $0.state == .ok && !$0.isIPv6 && $0.client != nil }
             .compactMap { IPAddress($0.destination) }
     }
 
-    private func kubeletListens() async throws -> Bool {
+    private func ownKubelet() async throws -> HostPort? {
         let own: RouteRow? = try await self.admin.routes().first { $0.kind == .nodeNetwork && $0.via == .local && !$0.isIPv6 }
-        guard let kubelet = HostPort("\(own?.destination ?? ""):\(Node.defaultKubeletPort)") else { return false }
+        return HostPort("\(own?.destination ?? ""):\(Node.defaultKubeletPort)")
+    }
+
+    private func kubeletListens() async throws -> Bool {
+        guard let kubelet = try await self.ownKubelet() else { return false }
         if case .unreachable = await TLSProbe(timeout: Self.timeout).handshake(with: kubelet) { return false }
         return true
     }
@@ -64,17 +71,18 @@ extension SetupTrial {
         let targets: [HostPort] = Self.ports.compactMap { HostPort(host: .address(address), port: $0) }.filter {
             !intercepted.contains($0)
         }
-        let failures: [String?] = await targets.concurrentMap { await probe.failure(toReach: $0, from: nil) }
+        let failures: [String?] = await targets.concurrentMap { await probe.connect(to: $0, from: nil).failure }
         if case let failure?? = failures.first, !failures.contains(nil) {
             return .failed(
                 "\(targets[0]) does not answer through \(device) (\(failure)); look for a firewall rule, here or there, that drops "
-                    + "what arrives on that interface")
+                    + "what arrives on that interface", Lead(to: targets[0]))
         }
         return switch await echo {
         case .answered: .passed
         case .onlySmall(let size):
             .failed(
-                "small packets pass \(device) to \(address) and back, but those of \(size) bytes do not; look for a rule that drops them"
+                "small packets pass \(device) to \(address) and back, but those of \(size) bytes do not; look for a rule that drops them",
+                Lead(kind: .echo, address: address, size: size)
             )
         case .failed, .untried:
             .skipped("the connection works, but \(address) answers no ping, so no full-sized packet was tried")

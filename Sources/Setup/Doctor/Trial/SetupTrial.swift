@@ -23,21 +23,21 @@ package struct SetupTrial: Sendable {
         case passed
         /// There is nothing to try it with yet.
         case skipped(String)
-        case failed(String)
+        case failed(String, Lead? = nil)
     }
 
     let machine: Machine
     let role: Role
     let record: SetupRecord
-    /// Asks a server to connect to this worker.
-    let callBack: @Sendable () async throws -> CallBack
+    /// Asks a server to connect to this worker, with the tag of a `Probe`.
+    let callBack: @Sendable (UInt32) async throws -> CallBack
 
     /// For each connection and echo.
     static let timeout: Duration = .seconds(3)
     /// The other machines learn of a new one within seconds.
     private static let retryTimeout: Duration = .seconds(20)
 
-    package init(_ existing: Installation, record: SetupRecord, callBack: @escaping @Sendable () async throws -> CallBack) {
+    package init(_ existing: Installation, record: SetupRecord, callBack: @escaping @Sendable (UInt32) async throws -> CallBack) {
         self.machine = existing.machine
         self.role = existing.role
         self.record = record
@@ -50,29 +50,45 @@ package struct SetupTrial: Sendable {
         let hasNodeNetwork: Bool = self.record.kubernetes && self.record.nodeNetwork != nil
         let isWorker: Bool = self.role == .client && self.record.nodeIP == nil
         var steps: [Step] = []
-        if self.role == .server { steps.append(Self.step("see that the other controllers can dial this one", self.tryPeers)) }
+        if self.role == .server { steps.append(self.step("see that the other controllers can dial this one", self.tryPeers)) }
         guard scope == .everything else { return steps }
         if hasNodeNetwork {
-            steps.append(Self.step("try a connection and a full-sized packet through \(device)", self.tryDevice))
+            steps.append(self.step("try a connection and a full-sized packet through \(device)", self.tryDevice))
         }
-        if hasNodeNetwork, isWorker { steps.append(Self.step("try a connection from a controller", self.tryCallBack)) }
+        if hasNodeNetwork, isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
         if self.record.kubernetes, self.record.nodeIP == nil {
-            steps.append(Self.step("try the apiserver", isWorker ? self.tryAgentsApiserver : self.tryOwnApiserver))
+            steps.append(self.step("try the apiserver", isWorker ? self.tryAgentsApiserver : self.tryOwnApiserver))
         }
         return steps
     }
 
+    private func verdict(on lead: Lead?) async -> TraceVerdict? {
+        guard let lead else { return nil }
+        var tracer = Tracer(name: self.record.name, timeout: Self.timeout)
+        // The trial itself says why no server takes the request.
+        tracer.callBack = { (try? await self.callBack($0)).map(Probe.Outcome.init) ?? Probe.Outcome(.untried) }
+        return await tracer.verdict(on: lead)
+    }
+
     var admin: AdminClient { AdminClient(socket: self.machine.adminSocket(of: self.role)) }
 
-    private static func step(_ summary: String, _ attempt: @escaping @Sendable () async throws -> Result) -> Step {
+    private func step(_ summary: String, _ attempt: @escaping @Sendable () async throws -> Result) -> Step {
         .task(summary) {
             let deadline: ContinuousClock.Instant = .now + Self.retryTimeout
             while true {
                 switch try await attempt() {
                 case .passed: return .verified
                 case .skipped(let reason): return .skipped(reason)
-                case .failed(let reason) where .now > deadline: throw Failure(reason: PrintableText.clean(reason, limit: 1_000))
-                case .failed: try await Task.sleep(for: .milliseconds(200))
+                case .failed(let reason, let lead):
+                    let isLast: Bool = .now > deadline
+                    if let verdict = await self.verdict(on: lead), let culprit = verdict.culprit,
+                        isLast || culprit.isForeignRule
+                    {
+                        let text = "a trial connection fails. \(verdict.text); \(verdict.remedy ?? "")"
+                        throw Failure(reason: PrintableText.clean(text, limit: 1_000))
+                    }
+                    if isLast { throw Failure(reason: PrintableText.clean(reason, limit: 1_000)) }
+                    try await Task.sleep(for: .milliseconds(200))
                 }
             }
         }

@@ -3,6 +3,9 @@ import Support
 
 /// Finds the hand-written iptables and nftables rules that block a daemon. gotunnelctl does not change those: it cannot know where
 /// they are saved.
+///
+/// It reads the rules, and so knows only common matches. It is for where no packet can be traced instead: a port that is dialled from
+/// outside, and the traffic of pods at `init` and `join`, before there are any.
 package enum PlainFirewall {
     package struct Block: Sendable, Equatable {
         /// Continues "the firewall's".
@@ -80,7 +83,7 @@ package enum PlainFirewall {
             .init(input: device, transport: $0, port: $1)
         }
         let inbound: [(String, [FilterTable.Packet])] = [
-            ("the kubelet's port on", [.init(input: device, port: 10_250)]), ("the overlay on", overlays),
+            ("the overlay on", overlays),
             ("forwarding from", [.init(hook: "forward", input: device, port: 10_250)]),
         ]
         traffic += inbound.map { Need(name: "\($0) \(device)", packets: $1, iptables: "-i \(device)", nft: "iifname \(device)") }

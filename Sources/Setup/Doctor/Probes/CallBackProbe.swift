@@ -1,0 +1,45 @@
+import Addresses
+import AdminModel
+import Enrolment
+import FoundationEssentials
+import NIOCore
+import TunnelTransport
+import TunnelWire
+
+/// Has a server connect to this worker's kubelet, because a firewall may pass the worker's own connections and drop the others.
+struct CallBackProbe: Sendable {
+    private var link: RequestLink
+    private let server: HostPort
+
+    /// Nil unless a server has answered.
+    init?(_ link: RequestLink, among servers: [ServerFacts]) {
+        guard let served = servers.first(where: \.isServed) else { return nil }
+        self.link = link
+        self.link.proxy = served.proxy.map { .required($0) } ?? .direct
+        self.server = served.target.address
+    }
+
+    @Sendable func outcome(tag: UInt32) async -> Probe.Outcome {
+        let request = LinkRequest(.callBack, body: ByteBuffer(integer: tag))
+        // A server before 0.7.0 does not take the request, and nor does any from a client that has not joined by invitation.
+        guard
+            let body = try? await self.link.send(
+                request, host: "\(self.server.host)", port: self.server.port, timeout: .seconds(8)
+            ).body,
+            let answer = try? JSONDecoder().decode(CallBack.self, from: Data(body.readableBytesView))
+        else { return Probe.Outcome(.untried) }
+        return Probe.Outcome(answer)
+    }
+}
+
+extension Probe.Outcome {
+    init(_ answer: CallBack) {
+        self =
+            switch answer.outcome {
+            case .accepted: Probe.Outcome(.answered)
+            case .refused: Probe.Outcome(.refused, "connection refused")
+            case .silent: Probe.Outcome(.failed, "no answer")
+            case .untried: Probe.Outcome(.untried)
+            }
+    }
+}

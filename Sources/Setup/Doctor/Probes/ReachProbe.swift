@@ -1,0 +1,89 @@
+import Addresses
+import AdminModel
+import Kubernetes
+import PacketTrace
+
+/// One connection that Kubernetes needs, and what became of it.
+struct Reach: Sendable, Equatable {
+    enum Purpose: Sendable, Equatable {
+        case lanHost
+        /// This controller's apiserver or kubelet.
+        case controller
+        /// A pod on that worker, which has answered this controller.
+        case pod(node: String)
+    }
+
+    var purpose: Purpose
+    /// A worker; nil for this machine.
+    var sender: String?
+    var target: HostPort
+    /// The machine at the target, by its name or address.
+    var receiver: String?
+    var outcome = Probe.Outcome(.untried)
+}
+
+/// Tries the paths that do not begin at this controller, by asking the workers, and the hosts of `lan_hosts` from both ends.
+struct ReachProbe: Sendable {
+    /// The rows of the node network.
+    let routes: [RouteRow]
+    let timeout: Duration
+
+    private static let lanTargetLimit: Int = 32
+
+    /// Only single addresses can be tried, each at the first port of each of its ranges.
+    var lanTargets: [HostPort] {
+        let listed: [RouteRow] = self.routes.filter { row in
+            if case .gateway? = row.via { return true }
+            return row.reason == nil && (row.via == .lan || row.via == .servers)
+        }
+        // A row of `lan_hosts` has the form `10.0.0.50 port 2049,3260-3262`.
+        let targets: [HostPort] = listed.flatMap { row -> [HostPort] in
+            let words: [Substring] = row.destination.split(separator: " ")
+            guard words.count == 3, let address = IPAddress(String(words[0])) else { return [] }
+            let ports: [Int] = words[2].split(separator: ",").compactMap { Int($0.prefix { $0 != "-" }) }
+            return ports.compactMap { HostPort(host: .address(address), port: $0) }
+        }
+        return Array(targets.prefix(Self.lanTargetLimit))
+    }
+
+    func fromHere() async -> [Reach] {
+        await self.lanTargets.concurrentMap { target in
+            var reach = Reach(purpose: .lanHost, target: target)
+            if let probe = Probe(.tcp, to: target) { reach.outcome = await ProbeSender(timeout: self.timeout).send(probe) }
+            return reach
+        }
+    }
+
+    /// Each worker tries this controller, the hosts of `lan_hosts` and one pod on the next worker, so the work grows with their number.
+    /// - Parameter own: the ports of this controller that workers need.
+    func plan(for nodes: [NodeHealth], own: [HostPort]) -> [[Reach]] {
+        let workers: [NodeHealth] = nodes.filter { $0.route?.client != nil && !NodeHealthDiagnosis.isOutOfReach($0) }
+        let withPods: [NodeHealth] = workers.filter { $0.reachedPod != nil }
+        return workers.map { worker in
+            let sender: String? = worker.route?.client
+            var reaches: [Reach] = own.map {
+                Reach(purpose: .controller, sender: sender, target: $0, receiver: $0.address?.description)
+            }
+            reaches += self.lanTargets.map { Reach(purpose: .lanHost, sender: sender, target: $0) }
+            let others: [NodeHealth] = withPods.filter { $0.node.name != worker.node.name }
+            if let next = others.first(where: { $0.node.name > worker.node.name }) ?? others.first, let pod = next.reachedPod {
+                reaches.append(
+                    Reach(purpose: .pod(node: next.node.name), sender: sender, target: pod, receiver: next.route?.client))
+            }
+            return reaches
+        }
+    }
+
+    func fromWorkers(_ plan: [[Reach]], of fleet: Fleet) async -> [Reach] {
+        let tried: [[Reach]] = await plan.concurrentMap(width: 16) { reaches in
+            guard let sender = reaches.first?.sender else { return [] }
+            let probes: [Probe] = reaches.compactMap { Probe(.tcp, to: $0.target) }
+            return zip(reaches, await fleet.send(probes, from: sender, waiting: self.timeout)).map { reach, outcome in
+                var reach: Reach = reach
+                reach.outcome = outcome
+                return reach
+            }
+        }
+        return Array(tried.joined())
+    }
+}

@@ -1,0 +1,39 @@
+import AdminClient
+import AdminModel
+import Support
+
+/// The machines of the cluster, which a controller's `doctor` asks through its server.
+struct Fleet: Sendable {
+    let admin: AdminClient
+    let machines: [NodeRow]
+
+    init(_ admin: AdminClient) async throws {
+        self.admin = admin
+        self.machines = try AdminClient.decode(try await admin.list("nodes", ListQuery()).body)
+    }
+
+    /// Those that are online.
+    var controllers: [String] { self.machines.filter { $0.role == .controller && $0.state == .online }.map(\.name) }
+
+    /// Nil for a Node without a daemon.
+    func machine(at nameOrAddress: String) -> NodeRow? {
+        let daemons: [NodeRow] = self.machines.filter { $0.role != .other }
+        return daemons.first { $0.name == nameOrAddress }
+            ?? daemons.first { $0.nodeAddress == nameOrAddress || ($0.role == .controller && $0.addr == nameOrAddress) }
+    }
+
+    func daemon(at nameOrAddress: String) -> String? { self.machine(at: nameOrAddress)?.name }
+
+    func ask(_ machine: String, _ inquiry: Inquiry) async -> InquiryAnswer {
+        do { return try await self.admin.inquire(inquiry, of: machine) } catch { return InquiryAnswer(refusal: "\(error)") }
+    }
+
+    /// Returns one outcome for each probe.
+    func send(_ probes: [Probe], from machine: String, waiting wait: Duration) async -> [Probe.Outcome] {
+        let answer: InquiryAnswer = await self.ask(machine, Inquiry(.send, probes, milliseconds: Int(wait.wholeMilliseconds)))
+        guard let outcomes = answer.outcomes, outcomes.count == probes.count else {
+            return probes.map { _ in Probe.Outcome(.untried, answer.refusal) }
+        }
+        return outcomes
+    }
+}

@@ -1,0 +1,77 @@
+import Addresses
+import AdminModel
+
+/// The probe behind a finding, which `Tracer` can repeat to see where it is stopped.
+struct Lead: Sendable, Equatable {
+    enum Sender: Sendable, Equatable {
+        case host
+        case pod(PodNamespace)
+        /// This machine, with the mark and the source of its links.
+        case link
+        /// The daemon of that name.
+        case machine(String)
+        /// A server, which this worker asks to connect to its kubelet.
+        case callBack
+    }
+
+    var kind: Probe.Kind = .tcp
+    /// An echo has no port.
+    var address: IPAddress
+    var port: Int = 0
+    /// The length of an echo's IP packet.
+    var size: Int?
+    var sender: Sender = .host
+    /// The name or address of the machine at which the probe should arrive; nil if that is unknown, or runs no gotunnel.
+    var receiver: String?
+    /// The connection goes on with a TLS handshake, as the one that failed did.
+    var speaksTLS: Bool = false
+    /// Where the receiver stops the request, that may be a NetworkPolicy at work, so the finding does not become a fault.
+    var mayMeetPolicy: Bool = false
+    /// What the finding says instead if the probe turns out to be stopped. Otherwise the trace adds nothing to it.
+    ///
+    /// A refusal is such a case: it shows that the path works, unless a rule on the way has sent it.
+    var suspicion: String?
+
+    var probe: Probe {
+        Probe(
+            self.kind, address: "\(self.address)", port: UInt16(clamping: self.port), size: self.size.map { UInt16(clamping: $0) }
+        )
+    }
+}
+
+extension Lead {
+    /// Nil for a name.
+    init?(to target: HostPort, from sender: Sender = .host, at receiver: String? = nil) {
+        guard let address = target.address else { return nil }
+        self.init(address: address, port: target.port, sender: sender, receiver: receiver)
+    }
+
+    func suspecting(_ message: String) -> Lead {
+        var lead: Lead = self
+        lead.suspicion = message
+        return lead
+    }
+}
+
+extension Finding {
+    func with(_ lead: Lead?) -> Finding {
+        var finding: Finding = self
+        finding.lead = lead
+        return finding
+    }
+}
+
+extension ServerDiagnosis {
+    /// An address at which nothing answers may be closed by a rule on this machine, or on a controller that can still be asked.
+    var findingsWithLeads: [Finding] {
+        let silent: [HostPort] = self.servers.filter { $0.proxy == nil && !$0.target.kind.isOwn }.flatMap(\.endpoints)
+            .filter { $0.isSilent && !$0.isUnrouted && !$0.isTranslated }.map(\.address)
+        return self.findings.map { finding in
+            let isFailure: Bool = finding.check == .port && [.fault, .warning].contains(finding.status)
+            guard isFailure, let target = silent.first(where: { finding.subject?.contains("\($0)") ?? false }) else {
+                return finding
+            }
+            return finding.with(Lead(to: target, from: .link, at: "\(target)")?.suspecting("cannot be reached"))
+        }
+    }
+}

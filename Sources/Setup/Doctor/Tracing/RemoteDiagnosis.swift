@@ -1,0 +1,92 @@
+import AdminClient
+import AdminModel
+import Support
+
+/// Another machine's own diagnosis, as a section of this controller's report.
+package enum RemoteDiagnosis {
+    /// `gotunnelctl doctor NAME`.
+    package static func report(on machine: String, through admin: AdminClient) async throws -> DoctorReport {
+        let fleet: Fleet = try await Fleet(admin)
+        // The server also knows a machine by its Node's name, and says so if it does not know it at all.
+        let row: NodeRow? = fleet.machine(at: machine.lowercased())
+        let answer: InquiryAnswer = try await admin.inquire(Inquiry(.diagnose), of: row?.name ?? machine)
+        var findings: [Finding] = Self.findings(in: answer, of: row?.name ?? machine, unasked: .fault)
+        if let row, answer.checks == nil, let worker = try await Self.offlineWorker(row, admin) {
+            findings = Self.findings(ofOffline: worker, now: .now())
+        }
+        return DoctorReport([Self.section(of: row, named: machine, findings)])
+    }
+
+    /// For `doctor --nodes`: the faults and warnings of the machines that it has found at fault.
+    static func sections(atFaultIn traced: TracedFindings, besides own: String, of fleet: Fleet) async -> [DoctorReport.Section] {
+        let causes: [String] = traced.culprits.map(\.cause)
+        let suspects: [String] = traced.result.filter { $0.status == .fault }.flatMap(\.machines) + traced.culprits.map(\.machine)
+        let names: [String] = suspects.compactMap(fleet.daemon).withoutDuplicates().filter { $0 != own }
+        let rows: [NodeRow] = Array(names.compactMap(fleet.machine).filter { $0.state == .online }.prefix(NodeScope.limit))
+        return await rows.concurrentMap(width: 8) { row in
+            let answer: InquiryAnswer = await fleet.ask(row.name, Inquiry(.diagnose))
+            var news: [Finding] = Self.findings(in: answer, of: row.name, unasked: .skipped)
+            if answer.checks != nil {
+                news.removeAll { [.ok, .skipped].contains($0.status) || causes.contains(where: $0.message.contains) }
+            }
+            return Self.section(
+                of: row, named: row.name, news.orIfEmpty(Finding(.daemon, .ok, "finds nothing else wrong with itself")))
+        }
+    }
+
+    private static func section(of row: NodeRow?, named name: String, _ findings: [Finding]) -> DoctorReport.Section {
+        let role: String? = row.map { $0.role == .controller ? "server" : "client" }
+        return DoctorReport.Section(config: "asked from here", role: role, name: row?.name ?? name, checks: findings)
+    }
+
+    /// - Parameter unasked: the status of a refusal.
+    static func findings(in answer: InquiryAnswer, of machine: String, unasked: Finding.Status) -> [Finding] {
+        guard let checks = answer.checks else {
+            let message = "\(machine) gives no diagnosis: \(answer.refusal ?? "its answer is empty")"
+            return [Finding(.daemon, unasked, message, remedy: "run gotunnelctl doctor on \(machine)")]
+        }
+        // A later version may have checks that this one does not know.
+        return checks.map {
+            Finding(
+                Finding.Check(rawValue: $0.check) ?? .daemon, Finding.Status(rawValue: $0.status) ?? .warning, about: $0.subject,
+                $0.message, remedy: $0.remedy)
+        }
+    }
+
+    private static func offlineWorker(_ row: NodeRow, _ admin: AdminClient) async throws -> WorkerRow? {
+        guard row.role == .worker else { return nil }
+        let rows: [WorkerRow] = try AdminClient.decode(
+            try await admin.list("workers", ListQuery(filter: row.name)).body)
+        return rows.first { $0.name == row.name && $0.state == .offline }
+    }
+
+    static func findings(ofOffline worker: WorkerRow, now: Timestamp) -> [Finding] {
+        guard let lastSeen = worker.lastSeen else {
+            return [Finding(.daemon, .fault, "has never been linked", remedy: "run gotunnelctl doctor on \(worker.name)")]
+        }
+        let age: String = HumanText.duration(Double(max(0, now.milliseconds - lastSeen.milliseconds)) / 1_000)
+        let (ending, remedy): (String, String) =
+            switch worker.linkEnd {
+            case .silent?: ("Its link went silent", "look at its power, its line and the firewalls on the way")
+            case .closed?: ("Its link was closed", "see whether its client was stopped or the machine shut down")
+            case nil: ("This server has not seen how its link ended", "ask another controller, or run gotunnelctl doctor there")
+            }
+        let whence: String = [worker.addr.map { " from \($0)" }, worker.version.map { ", with version \($0)" }].compactMap(\.self)
+            .joined()
+        let reported: [Finding] = (worker.lastFindings ?? []).map {
+            Finding(.workers, .warning, about: $0.subject, "when last online, it reported: \($0.message)")
+        }
+        let nothing: [Finding] =
+            worker.linkEnd == nil ? [] : [Finding(.workers, .ok, "when last online, it reported nothing wrong")]
+        return (reported.isEmpty ? nothing : reported) + [
+            Finding(.daemon, .fault, "is offline, and was last seen \(age) ago\(whence). \(ending)", remedy: remedy)
+        ]
+    }
+}
+
+extension Finding {
+    /// The names and addresses that may stand for the machine that it is about.
+    fileprivate var machines: [String] {
+        [self.subject?.split(separator: " ").last.map(String.init), self.lead?.receiver].compactMap(\.self)
+    }
+}

@@ -1,0 +1,66 @@
+import Support
+
+/// Puts the verdicts of traces into the findings that they explain. A cause that stops several probes is named once. Sans-IO.
+struct TracedFindings {
+    private var findings: [Finding?]
+    /// For each culprit: the finding that names it, and the subjects of the others that it explains.
+    private var named: [TraceVerdict.Culprit: (index: Int, others: [String])] = [:]
+
+    init(_ findings: [Finding]) { self.findings = findings }
+
+    /// The worst findings come first, in case not all are traced.
+    var leads: [(index: Int, lead: Lead)] {
+        Finding.Status.allCases.reversed().flatMap { status in
+            self.findings.indices.compactMap { index in
+                self.findings[index].flatMap { $0.status == status ? $0.lead : nil }.map { (index, $0) }
+            }
+        }
+    }
+
+    var culprits: [TraceVerdict.Culprit] { Array(self.named.keys) }
+
+    mutating func explain(_ index: Int, by verdict: TraceVerdict) {
+        guard let old = self.findings[index], let lead = old.lead, verdict.culprit != nil || lead.suspicion == nil else { return }
+        let mayBePolicy: Bool = lead.mayMeetPolicy && verdict.hasArrived
+        let isCertain: Bool = verdict.culprit != nil && !mayBePolicy
+        let status: Finding.Status = isCertain ? .fault : old.status == .ok ? .warning : old.status
+        if let culprit = verdict.culprit {
+            if let first = self.named[culprit], [status, .fault].contains(self.findings[first.index]?.status) {
+                self.named[culprit]?.others.append(old.subject ?? old.check.rawValue)
+                self.findings[index] = nil
+                return
+            }
+            self.named[culprit] = self.named[culprit] ?? (index, [])
+        }
+        let remedy: String? = verdict.remedy.map {
+            mayBePolicy && verdict.culprit != nil ? "unless a NetworkPolicy wants that, \($0)" : $0
+        }
+        self.findings[index] = Finding(
+            old.check, status, about: old.subject, "\(lead.suspicion ?? old.message). \(verdict.text)",
+            remedy: remedy ?? old.remedy
+        ).with(lead)
+    }
+
+    var result: [Finding] {
+        var findings: [Finding?] = self.findings
+        for (index, others) in self.named.values {
+            guard let first = findings[index], !others.isEmpty else { continue }
+            let subjects: [String] = ([first.subject].compactMap(\.self) + others).withoutDuplicates()
+            findings[index] = Finding(
+                first.check, first.status, about: PrintableText.list(subjects, limit: 10), first.message, remedy: first.remedy
+            ).with(first.lead)
+        }
+        return findings.compactMap(\.self)
+    }
+}
+
+extension Tracer {
+    /// One trace follows the other, because the counters of iptables-legacy cannot tell two probes apart.
+    func explain(_ findings: [Finding], limit: Int) async -> TracedFindings {
+        var traced = TracedFindings(findings)
+        for (index, lead) in traced.leads.prefix(limit) {
+            if let verdict = await self.verdict(on: lead) { traced.explain(index, by: verdict) }
+        }
+        return traced
+    }
+}

@@ -1,0 +1,23 @@
+import Provisioning
+
+/// Reaches a kubelet as `kubectl logs` does: through this controller's apiserver, with its proxy, its egress selector and its names.
+package struct KubeletAccess: Sendable {
+    private let kubectl: Kubectl
+
+    /// Nil unless an administrator's kubeconfig is at hand, and the apiserver accepts it.
+    package init?(_ existing: Installation) async {
+        var apiserver: SetupRecord.Apiserver? = existing.record?.apiserver
+        // A controller that has joined has no kubeconfig in its record, but k3s and RKE2 write one on each server.
+        if let file = ClusterAccess.kubeconfigOfDistribution(for: existing) { apiserver?.kubeconfig = file }
+        guard let kubectl = (try? ClusterAccess(existing.machine, apiserver: apiserver))?.kubectl,
+            (try? await kubectl.run("auth", "can-i", "get", "nodes", "--subresource=proxy", "--request-timeout=5s"))?.hasPrefix(
+                "yes") ?? false
+        else { return nil }
+        self.kubectl = kubectl
+    }
+
+    /// Nil if the kubelet answers.
+    package func failure(toReach node: String) async -> String? {
+        await self.kubectl.failure(toGet: "/api/v1/nodes/\(node)/proxy/healthz")
+    }
+}

@@ -1,0 +1,1 @@
+"""`doctor` on one controller finds where a packet is stopped, on any machine."""

@@ -1,0 +1,80 @@
+"""`doctor NAME`, `doctor --nodes`, and what a server may ask of a worker."""
+
+import json
+from contextlib import contextmanager
+
+import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import TRANSFER_PORT, count_packets
+
+from .test_causes import CLOSE_KUBELET, OPEN
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+
+
+def inquire(site, asker, machine, action, *probes):
+    body = {"machine": machine, "inquiry": {"action": action, "probes": probes, "milliseconds": 500}}
+    command = f"curl -s --unix-socket {site.world[asker].admin.path} http://localhost/v1/inquire -d '{json.dumps(body)}'"
+    return json.loads(site.shell(asker, command))
+
+
+@contextmanager
+def configured(site, name, keys):
+    drop_in = site.world[name].drop_in(keys)
+    try:
+        site.world.must(name, "reload")
+        yield
+    finally:
+        drop_in.unlink()
+        site.world.must(name, "reload")
+
+
+@pytest.mark.parametrize("name", ["w1", "c2"])
+def test_a_controller_prints_another_machines_diagnosis(site, name):
+    with site.changed(name, "sysctl -w net.ipv4.ip_forward=0" if name == "c2" else CLOSE_KUBELET,
+                      "sysctl -w net.ipv4.ip_forward=1" if name == "c2" else OPEN):
+        problems = site.problems(name)
+    expected = "this controller forwards nothing" if name == "c2" else 'the rule "tcp dport 10250 drop" in the chain in'
+    assert any(expected in line for line in problems), problems
+
+
+def test_a_worker_sends_no_probe_into_its_own_network(site):
+    seen = count_packets("router", "prerouting", f"ip daddr 192.168.1.1 tcp dport {TRANSFER_PORT}")
+    targets = "192.168.1.1", "127.0.0.1", site.world.node("c2")
+    probes = [{"kind": "tcp", "address": address, "port": TRANSFER_PORT, "tag": 1 << 20} for address in targets]
+    outcomes = inquire(site, "c1", "w1", "send", *probes)["outcomes"]
+    assert [outcome["result"] for outcome in outcomes] == ["untried", "untried", "answered"]
+    assert seen() == 0
+
+
+def test_only_a_controller_can_ask(site):
+    assert "only a controller" in inquire(site, "w1", "w2", "diagnose")["error"]
+
+
+def test_a_worker_can_switch_it_off(site):
+    with configured(site, "w1", "remote_doctor: false"):
+        assert ["remote_doctor: false" in line for line in site.problems("w1")] == [True]
+        with site.changed("w1", CLOSE_KUBELET, OPEN):
+            (line,) = site.problems()
+    assert "left c1 by gotunnel0, and w1 could not trace it: it has client.remote_doctor: false" in line
+
+
+@pytest.mark.long
+def test_a_worker_is_asked_through_the_controller_that_has_its_link(site):
+    with site.world.cut("c1", "198.51.100.11"):
+        wait_for("w1 has no link to c1", lambda: "c1" not in site.world["w1"].linked())
+        wait_for("it answers", lambda: "checks" in inquire(site, "c1", "w1", "diagnose"))
+    site.world.wait_for_links("w1", 3)
+    site.wait_until_well()
+
+
+@pytest.mark.long
+def test_an_offline_worker_is_described_by_its_last_report(site):
+    with configured(site, "w2", 'forwards: [{listen: "127.0.0.1:9000", service: absent}]'):
+        wait_for("w2 has reported its forward", lambda: "absent" in site.world.must("c1", "nodes", "w2"))
+        with site.world.cut("router2"):
+            wait_for("w2 is offline", lambda: "offline" in site.world.must("c1", "nodes", "w2"))
+            report, ending = site.problems("w2")
+    assert "when last online, it reported: no server offers this service" in report
+    assert "Its link went silent" in ending
+    site.wait_until_well()
