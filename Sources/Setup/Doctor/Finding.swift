@@ -45,6 +45,14 @@ package struct Finding: Sendable, Equatable, Codable {
     }
 }
 
+extension Finding {
+    func with(_ lead: Lead?) -> Finding {
+        var finding: Finding = self
+        finding.lead = lead
+        return finding
+    }
+}
+
 extension [Finding] {
     var hasFault: Bool { self.contains { $0.status == .fault } }
 
