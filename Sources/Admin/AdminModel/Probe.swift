@@ -64,13 +64,14 @@ package struct TraceReport: Codable, Sendable, Equatable {
     package struct Obstacle: Codable, Sendable, Hashable {
         /// A whole clause, such as `the rule "…" in … drops it`.
         package var cause: String
-        package var remedy: String
+        /// Nil for a rule if no command is safe to suggest.
+        package var remedy: String?
         /// It is another program's rule or policy, which waiting does not mend.
         package var isForeignRule: Bool = false
 
         private enum CodingKeys: String, CodingKey { case cause, remedy, isForeignRule }
 
-        package init(_ cause: String, remedy: String) {
+        package init(_ cause: String, remedy: String?) {
             self.cause = cause
             self.remedy = remedy
         }

@@ -37,12 +37,12 @@ struct ObstacleText {
         return obstacle
     }
 
-    private func remedy(chain: String, table: String, of owner: Owner) -> String {
+    private func remedy(chain: String, table: String, of owner: Owner) -> String? {
         let isManaged: Bool = table == "firewalld" || chain.hasPrefix("ufw")
         if isManaged, [self.end.input, self.end.output].contains(NodeNetworkSettings.interface) {
             return "run gotunnelctl firewall-sync there"
         }
-        guard !isManaged, !self.acceptingMatches.isEmpty else { return "let such packets pass there" }
+        guard !isManaged, !self.acceptingMatches.isEmpty else { return nil }
         let commands: [String] = self.acceptingMatches.map { iptables, nft in
             switch owner {
             case .nftables(let family): "nft insert rule \(family) \(table) \(chain) \(nft) accept"

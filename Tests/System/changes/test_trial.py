@@ -37,10 +37,10 @@ def assert_not_ready(result, *texts):
 
 
 @pytest.mark.parametrize(("rule", "failure"), [
-    ("iifname gotunnel0 drop", f"{C1}:10250 does not answer through gotunnel0"),
-    pytest.param("iifname gotunnel0 meta length > 1400 ip protocol icmp drop", "of 1500 bytes do not", marks=pytest.mark.long),
-    pytest.param("iifname gotunnel0 ct state new drop", "c1 cannot connect to port 10250", marks=pytest.mark.long),
-    pytest.param("iifname gotunnel0 tcp dport 10250 reject with tcp reset", "kubelet: refused", marks=pytest.mark.long),
+    ("iifname gotunnel0 drop", f"The reply (TCP {C1}:10250 >"),
+    pytest.param("iifname gotunnel0 meta length > 1400 ip protocol icmp drop", "meta length > 1400", marks=pytest.mark.long),
+    pytest.param("iifname gotunnel0 ct state new drop", "ct state new drop", marks=pytest.mark.long),
+    pytest.param("iifname gotunnel0 tcp dport 10250 reject with tcp reset", "reject with tcp reset", marks=pytest.mark.long),
 ], ids=["replies", "large packets", "new connections", "a rejection"])
 def test_a_worker_whose_firewall_is_in_the_way(world, rule, failure):
     lay_out(world)
@@ -51,7 +51,7 @@ def test_a_worker_whose_firewall_is_in_the_way(world, rule, failure):
     kubelet = world["w1"].root / "etc/default/kubelet"
     kubelet.parent.mkdir()
     kubelet.write_text("KUBELET_EXTRA_ARGS=\n")
-    assert_not_ready(world.type("w1", *join, "--expose", 22), failure)
+    assert_not_ready(world.type("w1", *join, "--expose", 22), failure, "of the nftables table ip other drops it")
     assert "node-ip" not in kubelet.read_text()
     assert [exposure["name"] for exposure in world["w1"].status()["exposures"]] == ["ssh"]
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 from tunnelkit.hosts import KUBELET_PORT
 
-from clusters.office import NAS
+from clusters.office import INTERNAL, NAS
 
 from . import rules
 from .rules import Packets, Place
@@ -31,14 +31,15 @@ def passing(machine, hooks, packets, device=""):
     return [Place(machine, hook, packets, device) for hook in (*hooks, *["ingress"] * bool(device))]
 
 
-def between_nodes(site, one, other, packets):
-    return passing(one, SENT, packets) + passing(other, RECEIVED, packets, site.device(other))
+def between_nodes(one, other, packets):
+    device = "lan" if {one, other} <= INTERNAL.keys() else "gotunnel0"
+    return passing(one, SENT, packets) + passing(other, RECEIVED, packets, device)
 
 
 def to_kubelet(site, one, other):
     address = site.world.node(other)
     request, reply = Packets("tcp", address, KUBELET_PORT), Packets("tcp", address, KUBELET_PORT, are_replies=True)
-    return Path(one, address, KUBELET_PORT, between_nodes(site, one, other, request) + between_nodes(site, other, one, reply))
+    return Path(one, address, KUBELET_PORT, between_nodes(one, other, request) + between_nodes(other, one, reply))
 
 
 def to_pod(site, one, other):
@@ -49,7 +50,7 @@ def to_pod(site, one, other):
     places += passing(one, FORWARDED if is_from_pod else SENT, request)
     places += passing(one, FORWARDED if is_from_pod else RECEIVED, reply, "flannel.1")
     for sender, receiver in (one, other), (other, one):
-        places += between_nodes(site, sender, receiver, Packets("udp", site.world.node(receiver), OVERLAY_PORT))
+        places += between_nodes(sender, receiver, Packets("udp", site.world.node(receiver), OVERLAY_PORT))
     return Path(f"pod-{one}" if is_from_pod else one, f"{PODS[other]}.2", WEB, places)
 
 

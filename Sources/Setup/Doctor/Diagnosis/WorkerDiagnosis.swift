@@ -61,6 +61,7 @@ enum WorkerDiagnosis {
         }
         var lead: Lead? = HostPort(route.destination).flatMap { Lead(to: $0) }
         lead?.speaksTLS = true
+        if route.via != .tunnel { lead?.interceptionMark = mark }
         return Finding(.interception, .fault, about: route.destination, message, remedy: remedy).with(lead?.suspecting(message))
     }
 

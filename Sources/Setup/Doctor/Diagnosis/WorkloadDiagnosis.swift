@@ -82,6 +82,7 @@ struct WorkloadDiagnosis {
         var lead = Lead(to: target, from: .pod(pod))
         if target == pod.dns { lead?.kind = .dns }
         lead?.speaksTLS = target == pod.apiserver
+        if target == pod.apiserver || self.needs.nodeNetwork == nil { lead?.interceptionMark = self.needs.markText }
         return lead
     }
 

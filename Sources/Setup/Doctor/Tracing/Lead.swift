@@ -31,6 +31,13 @@ struct Lead: Sendable, Equatable {
     ///
     /// A refusal is such a case: it shows that the path works, unless a rule on the way has sent it.
     var suspicion: String?
+    /// The mark by which this machine intercepts the connection, and which a firewall has to accept.
+    var interceptionMark: String?
+
+    /// For a rule about which the trace itself has no advice.
+    var remedy: String {
+        self.interceptionMark.map { "accept \"meta mark & \($0) == \($0)\" before it" } ?? "let such packets pass there"
+    }
 
     var probe: Probe {
         Probe(

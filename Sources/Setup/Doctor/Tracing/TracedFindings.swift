@@ -32,8 +32,9 @@ struct TracedFindings {
             }
             self.named[culprit] = self.named[culprit] ?? (index, [])
         }
-        let remedy: String? = verdict.remedy.map {
-            mayBePolicy && verdict.culprit != nil ? "unless a NetworkPolicy wants that, \($0)" : $0
+        var remedy: String? = verdict.remedy
+        if verdict.culprit != nil {
+            remedy = (mayBePolicy ? "unless a NetworkPolicy wants that, " : "") + (remedy ?? lead.remedy)
         }
         self.findings[index] = Finding(
             old.check, status, about: old.subject, "\(lead.suspicion ?? old.message). \(verdict.text)",

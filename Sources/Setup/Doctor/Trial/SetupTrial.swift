@@ -84,7 +84,7 @@ package struct SetupTrial: Sendable {
                     if let verdict = await self.verdict(on: lead), let culprit = verdict.culprit,
                         isLast || culprit.isForeignRule
                     {
-                        let text = "a trial connection fails. \(verdict.text); \(verdict.remedy ?? "")"
+                        let text = "a trial connection fails. \(verdict.text); \(verdict.remedy ?? "let such packets pass")"
                         throw Failure(reason: PrintableText.clean(text, limit: 1_000))
                     }
                     if isLast { throw Failure(reason: PrintableText.clean(reason, limit: 1_000)) }

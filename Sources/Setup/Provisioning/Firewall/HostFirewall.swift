@@ -36,7 +36,7 @@ package struct FirewallNeeds: Sendable, Equatable {
             nodeNetwork: settings.hasNodeNetwork ? .client : nil)
     }
 
-    var markText: String? { mark.map { "0x" + String($0, radix: 16) } }
+    package var markText: String? { mark.map { "0x" + String($0, radix: 16) } }
 
     /// Continues "accept".
     package var summary: String {
