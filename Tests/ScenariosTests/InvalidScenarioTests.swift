@@ -18,7 +18,10 @@ import Testing
         ),
         ("{do: kill, who: leader, at: 1s, every: 2s, for: 1s}", "at: the fault has more than one time: at, every; write one of"),
         ("{do: kill, who: leader, at: 1s, first: 2s, for: 1s}", "first: unknown key; valid keys: at, do, for, who"),
-        ("{do: kill, who: leader, at: soon, for: 1s}", "at: expected a duration from 1ms to 24h, found \"soon\"; write at: 5s"),
+        (
+            "{do: kill, who: leader, at: soon, for: 1s}",
+            "at: expected a duration from 1ms to 24h, found \"soon\"; use a value such as 5s"
+        ),
         ("{do: kill, who: leader, at: 1s, for: 5s..2s}", "for: expected a duration, or a range such as 2s..4s, found \"5s..2s\""),
         ("{do: kill, who: leader, at: 1s, for: 2s..4s..6s}", "for: expected a duration, or a range such as 2s..4s"),
         ("{do: kill, who: leader, at: 1s, for: 2s.4s}", "for: expected a duration, or a range such as 2s..4s"),
@@ -114,7 +117,7 @@ import Testing
         ),
         (
             "title: A\nexpectations: {ports: lost}",
-            "made.yaml:2: expectations.ports: expected kept, found \"lost\"; write ports: kept"
+            "made.yaml:2: expectations.ports: expected kept, found \"lost\"; use a value such as kept"
         ),
         (
             "title: A\nexpectations: {slowest_new: 300ms}",

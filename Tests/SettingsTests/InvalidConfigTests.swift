@@ -16,16 +16,16 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
 
 @Suite struct InvalidConfigTests {
     private static let client: [InvalidLine] = [
-        InvalidLine("links: two", "3: client.links: expected a whole number from 1 to 8, found \"two\"; write links: 2"),
-        InvalidLine("links: 0", "3: client.links: expected a whole number from 1 to 8, found 0; write links: 2"),
-        InvalidLine("links: 9", "3: client.links: expected a whole number from 1 to 8, found 9; write links: 2"),
-        InvalidLine("links: [2]", "3: client.links: expected a whole number from 1 to 8, found a list; write links: 2"),
-        InvalidLine("links:", "3: client.links: it has no value; write links: 2, or remove the line"),
+        InvalidLine("links: two", "3: client.links: expected a whole number from 1 to 8, found \"two\"; use a value such as 2"),
+        InvalidLine("links: 0", "3: client.links: expected a whole number from 1 to 8, found 0; use a value such as 2"),
+        InvalidLine("links: 9", "3: client.links: expected a whole number from 1 to 8, found 9; use a value such as 2"),
+        InvalidLine("links: [2]", "3: client.links: expected a whole number from 1 to 8, found a list; use a value such as 2"),
+        InvalidLine("links:", "3: client.links: it has no value; use a value such as 2, or remove the line"),
         InvalidLine("lnks: 2", "3: client.lnks: unknown key; did you mean links?"),
         InvalidLine("services: {}", "3: client.services: unknown key; write it under server:"),
         InvalidLine(
             "heartbeat_timeout: soon",
-            "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"soon\"; write heartbeat_timeout: 4s"),
+            "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"soon\"; use a value such as 4s"),
         InvalidLine(
             "heartbeat_timeout: 1d",
             "3: client.heartbeat_timeout: expected a duration from 50ms to 1h, found \"1d\"; write heartbeat_timeout: 1h"),
@@ -48,7 +48,7 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         ),
         InvalidLine(
             "log_level: verbos",
-            "3: client.log_level: expected one of trace, debug, info, notice, warning, error, critical, found \"verbos\"; write log_level: info"
+            "3: client.log_level: expected one of trace, debug, info, notice, warning, error, critical, found \"verbos\"; use a value such as info"
         ),
         InvalidLine(
             "log_level: debgu",
@@ -64,18 +64,18 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "token_file: /etc/gotunnel/token", "3: client.token_file: token and token_file are both given; remove one of the two"),
         InvalidLine(
             "forwards: {listen: \"127.0.0.1:1\"}",
-            "3: client.forwards: expected a list, found a mapping; write forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}]"
+            "3: client.forwards: expected a list, found a mapping; use a value such as [{listen: \"127.0.0.1:6443\", service: apiserver}]"
         ),
         InvalidLine(
             "forwards: [apiserver]",
-            "3: client.forwards[0]: expected a mapping, found \"apiserver\"; write {listen: \"127.0.0.1:6443\", service: apiserver}"
+            "3: client.forwards[0]: expected a mapping, found \"apiserver\"; use a value such as {listen: \"127.0.0.1:6443\", service: apiserver}"
         ),
         InvalidLine(
             "forwards: [{listen: \"127.0.0.1:6443\"}]",
-            "3: client.forwards[0].service: a forward needs a service; write service: apiserver"),
+            "3: client.forwards[0].service: a forward needs a service; add one, such as service: apiserver"),
         InvalidLine(
             "forwards: [{listen: [], service: a}]",
-            "3: client.forwards[0].listen: a forward needs an address to listen on; write listen: \"127.0.0.1:6443\""),
+            "3: client.forwards[0].listen: a forward needs an address to listen on; add one, such as listen: \"127.0.0.1:6443\""),
         InvalidLine(
             "forwards: [{listen: localhost, service: a}]",
             "3: client.forwards[0].listen: \"localhost\": it has no port; write listen: \"localhost:6443\""),
@@ -95,7 +95,7 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "3: client.exposures[0].target: \"https://10.0.0.1:17000/x\": it is a URL; write target: \"10.0.0.1:17000\""),
         InvalidLine(
             "exposures: [{name: a, target: \"udp://controller\"}]",
-            "3: client.exposures[0].target: \"udp://controller\": it is a URL; write target: \"127.0.0.1:10250\""),
+            "3: client.exposures[0].target: \"udp://controller\": it is a URL; use a value such as \"127.0.0.1:10250\""),
         InvalidLine(
             "exposures: [{name: a, target: \"h:70000\"}]",
             "3: client.exposures[0].target: \"h:70000\": its port is not a number from 1 to 65535; correct the port"
@@ -117,23 +117,23 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         InvalidLine("local_ports: 22", "3: client.local_ports: expected a list, found 22; write local_ports: [22]"),
         InvalidLine(
             "remote_port: 65536",
-            "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; write remote_port: 20022"),
+            "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; use a value such as 20022"),
         InvalidLine("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
         InvalidLine(
             "mirror_allow: [\"10.0.0.1/8\"]",
             "3: client.mirror_allow[0]: \"10.0.0.1/8\" has bits set after the first 8; write \"10.0.0.0/8\""),
         InvalidLine(
             "mirror_allow: [lan]",
-            "3: client.mirror_allow[0]: expected a CIDR range, found \"lan\"; write \"10.244.0.0/16\""),
+            "3: client.mirror_allow[0]: expected a CIDR range, found \"lan\"; use a value such as \"10.244.0.0/16\""),
         InvalidLine(
             "mirror_addresses: true",
             "3: client.mirror_addresses: this key was replaced by interception; remove it and write kubernetes: {}"),
         InvalidLine(
             "server_name: 10.0.0.1",
-            "3: client.server_name: expected a DNS name, found \"10.0.0.1\"; write server_name: tunnel.example.org"),
+            "3: client.server_name: expected a DNS name, found \"10.0.0.1\"; use a value such as tunnel.example.org"),
         InvalidLine(
             "server_pins: [abcd]",
-            "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at startup"
+            "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; use a value such as the sha256 that the server logs at startup"
         ),
         InvalidLine(
             "addresses: [\"10.1.0.5\", \"10.1.0.5\"]",
@@ -141,9 +141,9 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         ),
         InvalidLine(
             "resume_window: [30s, 5s]",
-            "3: client.resume_window: expected two durations, the shorter one first; write resume_window: [5s, 30s]"),
+            "3: client.resume_window: expected two durations, the shorter one first; use a value such as [5s, 30s]"),
         InvalidLine(
-            "resume_window: 5s", "3: client.resume_window: expected a list, found \"5s\"; write resume_window: [5s, 30s]"),
+            "resume_window: 5s", "3: client.resume_window: expected a list, found \"5s\"; use a value such as [5s, 30s]"),
         InvalidLine(
             "admin: /run/a.sock",
             "3: client.admin: expected a mapping (key: value), found \"/run/a.sock\"; write its keys below it, indented"),
@@ -165,7 +165,8 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
     }
 
     private static let server: [InvalidLine] = [
-        InvalidLine("advertise: [17001]", "3: server.advertise[0]: \"17001\": it has no host; write \"203.0.113.11:17001\""),
+        InvalidLine(
+            "advertise: [17001]", "3: server.advertise[0]: \"17001\": it has no host; use a value such as \"203.0.113.11:17001\""),
         InvalidLine("addrs: \"a:1\"", "3: server.addrs: unknown key; did you mean addr?"),
         InvalidLine("server_addr: \"a:1\"", "3: server.server_addr: unknown key; write it under client:"),
         InvalidLine(
@@ -189,12 +190,12 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "3: server.clients.\"k8s-*\".ports[0]: the range \"20999-20000\" ends before it starts; write \"20000-20999\""),
         InvalidLine(
             "kubernetes: {}",
-            "3: server.kubernetes.kubeconfig: it is missing; write kubeconfig: /etc/gotunnel/kubeconfig"),
+            "3: server.kubernetes.kubeconfig: it is missing; add one, such as kubeconfig: /etc/gotunnel/kubeconfig"),
         InvalidLine(
             "clients: {\"k8s-*\": {service: [a]}}", "3: server.clients.\"k8s-*\".service: unknown key; did you mean services?"),
         InvalidLine(
             "services: {apiserver: {}}",
-            "3: server.services.apiserver.targets: a service needs a target; write targets: [\"127.0.0.1:6443\"]"),
+            "3: server.services.apiserver.targets: a service needs a target; add one, such as targets: [\"127.0.0.1:6443\"]"),
         InvalidLine(
             "services: {api_server: {targets: [\"a:1\"]}}",
             "3: server.services.api_server: \"api_server\" is not a valid name (letters, digits and hyphens, at most 63 bytes); write api-server:"
@@ -209,38 +210,38 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         ),
         InvalidLine(
             "services: {a: {targets: [\"a:1\"], health: {type: http, path: readyz}}}",
-            "3: server.services.a.health.path: expected a path that starts with /, found \"readyz\"; write path: /readyz"),
+            "3: server.services.a.health.path: expected a path that starts with /, found \"readyz\"; use a value such as /readyz"),
         InvalidLine(
             "services: {a: {targets: [\"a:1\"], health: {type: tcp, path: /}}}",
             "3: server.services.a.health.path: a tcp check has no path; write type: https or remove path"),
         InvalidLine(
             "exposures: {bind: localhost}",
-            "3: server.exposures.bind: expected an IP address, found \"localhost\"; write bind: \"127.0.0.1\""),
+            "3: server.exposures.bind: expected an IP address, found \"localhost\"; use a value such as \"127.0.0.1\""),
         InvalidLine(
             "exposures: {ports: [0]}",
-            "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; write \"20000-20999\""),
+            "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; use numbers, such as 5432 or 9100-9199"),
         InvalidLine(
             "egress: {}",
-            "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
+            "3: server.egress: it has no listener; add one, such as socket: /run/gotunnel-egress/egress.sock"),
         InvalidLine(
             "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd}",
-            "3: server.cluster.etcd: engine: etcd needs the address of an etcd; write etcd: {endpoints: [\"https://10.0.0.21:2379\"], ca: …, certificate: …, key: …}"
+            "3: server.cluster.etcd: engine: etcd needs the address of an etcd; add it, such as etcd: {endpoints: [\"https://10.0.0.21:2379\"], ca: …, certificate: …, key: …}"
         ),
         InvalidLine(
             "cluster: {peers: [\"a:1\"]}",
-            "3: server.cluster.secret_file: peers need a secret to authenticate each other; write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)"
+            "3: server.cluster.secret_file: peers need a secret to authenticate each other; name a file with the secret, such as secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)"
         ),
         InvalidLine(
             "cluster: {secret: \(otherToken)}",
-            "3: server.cluster.peers: a cluster needs its voters, the same list on all servers; write peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]"
+            "3: server.cluster.peers: a cluster needs its voters, the same list on all servers; list the servers, such as peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]"
         ),
         InvalidLine(
             "cluster: {peers: [], secret: \(otherToken)}",
-            "3: server.cluster.peers: the list is empty: no server could be elected; write peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]"
+            "3: server.cluster.peers: the list is empty: no server could be elected; list the servers, such as peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]"
         ),
         InvalidLine(
             "cluster: {peers: [\"a:1\"], secrets: []}",
-            "3: server.cluster.secrets: the list is empty: peers could not authenticate each other; write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)"
+            "3: server.cluster.secrets: the list is empty: peers could not authenticate each other; name a file with the secret, such as secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)"
         ),
         InvalidLine(
             "cluster: {peers: [\"a:1\", \"a:1\"], secret: \(otherToken)}",
@@ -251,12 +252,12 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "1: server.cluster: a cluster secret is the same as a token; generate another with openssl rand -hex 32"),
         InvalidLine(
             "limits: {clients: 0}",
-            "3: server.limits.clients: expected a whole number from 1 to 1000000, found 0; write clients: 10000"),
+            "3: server.limits.clients: expected a whole number from 1 to 1000000, found 0; use a value such as 10000"),
         InvalidLine("limits: {client: 1}", "3: server.limits.client: unknown key; did you mean clients?"),
         InvalidLine(
             "drain_timeout: -1s",
-            "3: server.drain_timeout: expected a duration from 0s to 24h, found \"-1s\"; write drain_timeout: 30s"),
-        InvalidLine("state_dir: \"\"", "3: server.state_dir: expected a path, found \"\"; write state_dir: /var/lib/gotunnel"),
+            "3: server.drain_timeout: expected a duration from 0s to 24h, found \"-1s\"; use a value such as 30s"),
+        InvalidLine("state_dir: \"\"", "3: server.state_dir: expected a path, found \"\"; use a value such as /var/lib/gotunnel"),
         InvalidLine("<<: base", "3: server.\"<<\": unknown key; write <<: *NAME, where &NAME marks a mapping"),
     ]
 
@@ -371,12 +372,12 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         #expect(
             problems(text) == [
                 "config.yaml:3: server.adr: unknown key; did you mean addr?",
-                "config.yaml:4: server.drain_timeout: expected a duration from 0s to 24h, found \"never\"; write drain_timeout: 30s",
+                "config.yaml:4: server.drain_timeout: expected a duration from 0s to 24h, found \"never\"; use a value such as 30s",
                 "config.yaml:6: server.services.apiserver.targets[0]: \"127.0.0.1\": it has no port; write \"127.0.0.1:PORT\"",
-                "config.yaml:7: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token new "
-                    + "generates one) or set $GOTUNNEL_TOKEN",
-                "config.yaml:8: client.server_addr: \"17000\": it has no host; write server_addr: \"203.0.113.11:17000\"",
-                "config.yaml:9: client.local_ports[0]: expected a whole number from 1 to 65535, found 0; write 22",
+                "config.yaml:7: client.token_file: there is no token; add one, such as token_file: /etc/gotunnel/token (gotunnelctl token new "
+                    + "generates it), or set $GOTUNNEL_TOKEN",
+                "config.yaml:8: client.server_addr: \"17000\": it has no host; use a value such as \"203.0.113.11:17000\"",
+                "config.yaml:9: client.local_ports[0]: expected a whole number from 1 to 65535, found 0; use a value such as 22",
             ])
     }
 
@@ -399,9 +400,9 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
         #expect(
             problems(text) == [
                 "config.yaml:4: server.tokens[1].id: the id a is already used by server.tokens[0].id on line 3; choose another id",
-                "config.yaml:5: server.tokens[2].id: each entry of tokens needs an id; write id: worker-1",
-                "config.yaml:6: server.tokens[3].token_file: there is no token; write token_file: /etc/gotunnel/worker-1.token",
-                "config.yaml:6: server.tokens[3].clients[0]: expected a name or a pattern such as k8s-*, found \"x y\"; write \"k8s-*\"",
+                "config.yaml:5: server.tokens[2].id: each entry of tokens needs an id; add one, such as id: worker-1",
+                "config.yaml:6: server.tokens[3].token_file: there is no token; add one, such as token_file: /etc/gotunnel/worker-1.token",
+                "config.yaml:6: server.tokens[3].clients[0]: expected a name or a pattern such as k8s-*, found \"x y\"; use a value such as \"k8s-*\"",
             ])
     }
 

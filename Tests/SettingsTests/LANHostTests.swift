@@ -14,7 +14,7 @@ import Testing
 
     @Test(arguments: [
         ("address: 10.0.0.50", "needs an address and ports"), ("ports: [80]", "needs an address and ports"),
-        ("address: nas.lan, ports: [80]", "an IPv4 address or a range"), ("address: 10.0.0.0/8, ports: [80]", "/16"),
+        ("address: nas.lan, ports: [80]", "names are not resolved"), ("address: 10.0.0.0/8, ports: [80]", "/16"),
         ("address: 127.0.0.1, ports: [80]", "cannot be routed"), ("address: 169.254.0.0/16, ports: [80]", "cannot be routed"),
         ("address: 'fd00::1', ports: [80]", "cannot be routed"), ("address: 10.0.0.50, ports: [1-1024]", "port 53"),
     ])

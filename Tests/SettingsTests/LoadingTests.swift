@@ -37,7 +37,7 @@ import Testing
         let files = MemoryFiles(["c.yaml": "server: {token: \(strongToken)}\nclient: {token: \(strongToken), links: 2}"])
         #expect(
             lines(files) == [
-                "c.yaml:2: client.server_addrs: there is no server to connect to; write server_addrs: [\"203.0.113.11:17000\"]"
+                "c.yaml:2: client.server_addrs: there is no server to connect to; add one, such as server_addrs: [\"203.0.113.11:17000\"]"
             ])
     }
 
@@ -189,6 +189,9 @@ import Testing
     @Test func files() {
         var files = MemoryFiles(["/t": " \(strongToken)\r\n", "/empty": "\n", "/two": "a b"])
         #expect(secretError(.file("/t"), files) == nil)
+        for path in ["/etc/gotunnel/secrets/worker-token", "/run/credentials/a.service/secret_worker-token-staging"] {
+            #expect(secretError(.file(path), files)?.contains("invite NAME --replace") ?? false)
+        }
         #expect(secretError(.file("/none"), files) == "cannot read /none: no such file; create it or fix the path")
         #expect(secretError(.file("/empty"), files) == "/empty is empty; run gotunnelctl token new")
         #expect(

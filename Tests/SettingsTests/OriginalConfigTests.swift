@@ -98,7 +98,7 @@ import Testing
                 "config.yaml:6: client.local_ports: the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; "
                     + "the original listened on every address",
                 "config.yaml:6: client.local_ports: 6443 exposes this machine's own port to the server; to let local programs "
-                    + "reach the controllers' kube-apiserver, write forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}] instead",
+                    + "reach the controllers' kube-apiserver, use a forward instead, such as forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}]",
             ])
     }
 
@@ -111,9 +111,9 @@ import Testing
             """
         #expect(
             problems(text) == [
-                "config.yaml:2: client.server_addrs: there is no server to connect to; write server_addrs: [\"203.0.113.11:17000\"]",
-                "config.yaml:2: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token new "
-                    + "generates one) or set $GOTUNNEL_TOKEN",
+                "config.yaml:2: client.server_addrs: there is no server to connect to; add one, such as server_addrs: [\"203.0.113.11:17000\"]",
+                "config.yaml:2: client.token_file: there is no token; add one, such as token_file: /etc/gotunnel/token (gotunnelctl token new "
+                    + "generates it), or set $GOTUNNEL_TOKEN",
             ])
     }
 

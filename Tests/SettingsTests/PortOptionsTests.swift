@@ -59,7 +59,7 @@ import Testing
             #"target: "/run/a.sock": the path of a socket needs the prefix unix:; write target: "unix:/run/a.sock""#),
         InvalidLine(
             "target: 'unix:a.sock'",
-            #"target: expected an absolute path after unix:, found "a.sock"; write target: "unix:/run/app/app.sock""#),
+            #"target: expected an absolute path after unix:, found "a.sock"; use a value such as "unix:/run/app/app.sock""#),
         InvalidLine(
             "target: 'unix:/\(String(repeating: "a", count: 107))'",
             "target: the path of a socket must be printable and at most 107 bytes; use a shorter path"),
@@ -68,7 +68,7 @@ import Testing
             "target: a Unix socket cannot be a UDP target; write host:port, or remove protocol: udp"),
         InvalidLine(
             "target: 'h:9-1'",
-            #"target: "h:9-1": its ports are not an ascending range within 1 to 65535; write target: "h:3000-3009""#),
+            #"target: "h:9-1": its ports are not an ascending range within 1 to 65535; use a value such as "h:3000-3009""#),
         InvalidLine("target: 'h:1-255'", #"target: "h:1-255": a client can expose at most 254 ports; shorten the range"#),
         InvalidLine(
             "target: 'h:1-3', remote_port: 2000",
@@ -78,16 +78,16 @@ import Testing
             "remote_port: it has 2 ports, but the target has 1 port; write remote_port: 2000, or a range in the target"),
         InvalidLine(
             "target: 'h:1-2', remote_port: 0-1",
-            #"remote_port: expected a range of ports, found 0-1; write remote_port: "21000-21001""#),
+            #"remote_port: expected a range of ports, found 0-1; use a value such as "21000-21001""#),
         InvalidLine(
             "target: 'h:1', remote_port: 53/udp",
             #"remote_port: expected a whole number from 0 to 65535, found "53/udp"; remove /udp and write protocol: udp"#),
         InvalidLine(
             "target: 'h:1', remote_port: 0, protocol: udp",
-            "remote_port: a dynamic port cannot have protocol: udp; write a fixed port, such as remote_port: 20022"),
+            "remote_port: a dynamic port cannot have protocol: udp; use a fixed port, such as remote_port: 20022"),
         InvalidLine(
             "target: 'h:1', remote_port: 0, bind: 0.0.0.0",
-            "remote_port: a dynamic port cannot have bind; write a fixed port, such as remote_port: 20022"),
+            "remote_port: a dynamic port cannot have bind; use a fixed port, such as remote_port: 20022"),
         InvalidLine(
             "target: 'h:1', protocol: udp, proxy_protocol: v1",
             "proxy_protocol: version 1 has no header for UDP; write proxy_protocol: v2"),
@@ -95,7 +95,7 @@ import Testing
             "target: 'h:1', idle_timeout: 1m", "idle_timeout: only UDP flows end when idle; remove it, or write protocol: udp"),
         InvalidLine(
             "target: 'h:1', proxy_protocol: true",
-            #"proxy_protocol: expected one of v1, v2, found "true"; write proxy_protocol: v2"#),
+            #"proxy_protocol: expected one of v1, v2, found "true"; use a value such as v2"#),
     ]
 
     @Test(arguments: invalidExposures)

@@ -92,7 +92,7 @@ import Testing
                 "write \"wss://c1:8443/\" for a WebSocket front, or HOST:PORT for the server itself"
             ),
             ("proxy_protocol_from: [10.0.0.0]", "add the prefix length, which for one address is 10.0.0.0/32"),
-            ("name: [a]", "write name: controller-1"),
+            ("name: [a]", "use a value such as controller-1"),
             (
                 "cluster: {peers: [c1], secret: \(otherToken), engine: etcd, etcd: {endpoints: [e1]}}",
                 "found \"e1\"; write \"https://e1:2379\""
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("30s", "expected a whole number of days from 1 to 3653, found \"30s\"; write --days 90"),
+        ("30s", "expected a whole number of days from 1 to 3653, found \"30s\"; use a value such as 90"),
         ("90\u{a0}d", "the value contains a no-break space (U+00A0); replace it with an ordinary space"),
     ])
     func anOptionsErrorNamesIt(text: String, reason: String) {

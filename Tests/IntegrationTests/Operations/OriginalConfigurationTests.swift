@@ -30,7 +30,7 @@ extension Integration {
             + "listened on every address"
         private static let portsMeaning =
             "client.local_ports: 6443 exposes this machine's own port to the server; to let local programs reach the "
-            + "controllers' kube-apiserver, write forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}] instead"
+            + "controllers' kube-apiserver, use a forward instead, such as forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}]"
 
         private static let servers = [
             OriginalConfiguration(
@@ -141,9 +141,9 @@ extension Integration {
                 #expect(result.end == .exit(78))
                 #expect(
                     result.errorLines == [
-                        "\(path):2: client.server_addrs: there is no server to connect to; write server_addrs: [\"203.0.113.11:17000\"]",
-                        "\(path):2: client.token_file: there is no token; write token_file: /etc/gotunnel/token (gotunnelctl token "
-                            + "new generates one) or set $GOTUNNEL_TOKEN",
+                        "\(path):2: client.server_addrs: there is no server to connect to; add one, such as server_addrs: [\"203.0.113.11:17000\"]",
+                        "\(path):2: client.token_file: there is no token; add one, such as token_file: /etc/gotunnel/token (gotunnelctl token "
+                            + "new generates it), or set $GOTUNNEL_TOKEN",
                     ])
             }
         }

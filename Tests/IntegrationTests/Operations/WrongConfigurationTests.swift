@@ -21,7 +21,7 @@ extension Integration {
             .init("server_addr: \"a:1\"", "3: server.server_addr: unknown key; write it under client:"),
             .init(
                 "services: {apiserver: {}}",
-                "3: server.services.apiserver.targets: a service needs a target; write targets: [\"127.0.0.1:6443\"]"),
+                "3: server.services.apiserver.targets: a service needs a target; add one, such as targets: [\"127.0.0.1:6443\"]"),
             .init(
                 "services: {a: {targets: [\"127.0.0.1\"]}}",
                 "3: server.services.a.targets[0]: \"127.0.0.1\": it has no port; write \"127.0.0.1:PORT\""),
@@ -39,7 +39,8 @@ extension Integration {
             ),
             .init(
                 "services: {a: {targets: [\"a:1\"], health: {type: http, path: readyz}}}",
-                "3: server.services.a.health.path: expected a path that starts with /, found \"readyz\"; write path: /readyz"),
+                "3: server.services.a.health.path: expected a path that starts with /, found \"readyz\"; use a value such as /readyz"
+            ),
             .init(
                 "services: {a: {targets: [\"a:1\"], health: {type: tcp, path: /}}}",
                 "3: server.services.a.health.path: a tcp check has no path; write type: https or remove path"),
@@ -52,35 +53,37 @@ extension Integration {
                 "3: server.clients.\"k8s-*\".ports[0]: the range \"20999-20000\" ends before it starts; write \"20000-20999\""),
             .init(
                 "kubernetes: {}",
-                "3: server.kubernetes.kubeconfig: it is missing; write kubeconfig: /etc/gotunnel/kubeconfig"),
+                "3: server.kubernetes.kubeconfig: it is missing; add one, such as kubeconfig: /etc/gotunnel/kubeconfig"),
             .init(
                 "clients: {\"k8s-*\": {service: [a]}}", "3: server.clients.\"k8s-*\".service: unknown key; did you mean services?"
             ),
             .init(
                 "exposures: {bind: localhost}",
-                "3: server.exposures.bind: expected an IP address, found \"localhost\"; write bind: \"127.0.0.1\""),
+                "3: server.exposures.bind: expected an IP address, found \"localhost\"; use a value such as \"127.0.0.1\""),
             .init(
                 "exposures: {ports: [0]}",
-                "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; write \"20000-20999\""),
+                "3: server.exposures.ports[0]: expected a port or a range of ports, found 0; use numbers, such as 5432 or 9100-9199"
+            ),
             .init(
                 "egress: {}",
-                "3: server.egress: it has no listener; write socket: /run/gotunnel-egress/egress.sock"),
+                "3: server.egress: it has no listener; add one, such as socket: /run/gotunnel-egress/egress.sock"),
             .init(
                 "cluster: {peers: [\"a:1\"], secret: \(otherToken), engine: etcd, etcd: {endpoints: []}}",
-                "3: server.cluster.etcd.endpoints: there is no endpoint; write endpoints: [\"https://10.0.0.21:2379\"]"),
+                "3: server.cluster.etcd.endpoints: there is no endpoint; add one, such as endpoints: [\"https://10.0.0.21:2379\"]"
+            ),
             .init(
                 "limits: {clients: 0}",
-                "3: server.limits.clients: expected a whole number from 1 to 1000000, found 0; write clients: 10000"),
+                "3: server.limits.clients: expected a whole number from 1 to 1000000, found 0; use a value such as 10000"),
             .init("limits: {client: 1}", "3: server.limits.client: unknown key; did you mean clients?"),
             .init(
                 "drain_timeout: -1s",
-                "3: server.drain_timeout: expected a duration from 0s to 24h, found \"-1s\"; write drain_timeout: 30s"),
+                "3: server.drain_timeout: expected a duration from 0s to 24h, found \"-1s\"; use a value such as 30s"),
             .init(
                 "dial_timeout: soon",
-                "3: server.dial_timeout: expected a duration from 10ms to 5m, found \"soon\"; write dial_timeout: 3s"),
+                "3: server.dial_timeout: expected a duration from 10ms to 5m, found \"soon\"; use a value such as 3s"),
             .init(
                 "log_level: verbos",
-                "3: server.log_level: expected one of trace, debug, info, notice, warning, error, critical, found \"verbos\"; write log_level: info"
+                "3: server.log_level: expected one of trace, debug, info, notice, warning, error, critical, found \"verbos\"; use a value such as info"
             ),
             .init(
                 "tls: {certificate: /none/a.crt}",
@@ -92,8 +95,8 @@ extension Integration {
         ]
 
         private static let client: [WrongSetting] = [
-            .init("links: two", "3: client.links: expected a whole number from 1 to 8, found \"two\"; write links: 2"),
-            .init("links:", "3: client.links: it has no value; write links: 2, or remove the line"),
+            .init("links: two", "3: client.links: expected a whole number from 1 to 8, found \"two\"; use a value such as 2"),
+            .init("links:", "3: client.links: it has no value; use a value such as 2, or remove the line"),
             .init("lnks: 2", "3: client.lnks: unknown key; did you mean links?"),
             .init("services: {}", "3: client.services: unknown key; write it under server:"),
             .init("tokens: []", "3: client.tokens: unknown key; write it under server:"),
@@ -118,11 +121,11 @@ extension Integration {
                 "3: client.token_file: token and token_file are both given; remove one of the two"),
             .init(
                 "forwards: [apiserver]",
-                "3: client.forwards[0]: expected a mapping, found \"apiserver\"; write {listen: \"127.0.0.1:6443\", service: apiserver}"
+                "3: client.forwards[0]: expected a mapping, found \"apiserver\"; use a value such as {listen: \"127.0.0.1:6443\", service: apiserver}"
             ),
             .init(
                 "forwards: [{listen: \"127.0.0.1:6443\"}]",
-                "3: client.forwards[0].service: a forward needs a service; write service: apiserver"),
+                "3: client.forwards[0].service: a forward needs a service; add one, such as service: apiserver"),
             .init(
                 "forwards: [{listen: localhost, service: a}]",
                 "3: client.forwards[0].listen: \"localhost\": it has no port; write listen: \"localhost:6443\""),
@@ -149,10 +152,10 @@ extension Integration {
             .init("local_ports: 22", "3: client.local_ports: expected a list, found 22; write local_ports: [22]"),
             .init(
                 "remote_port: 65536",
-                "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; write remote_port: 20022"),
+                "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; use a value such as 20022"),
             .init(
                 "server_pins: [abcd]",
-                "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; write the sha256 that the server logs at startup"
+                "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; use a value such as the sha256 that the server logs at startup"
             ),
             .init("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
             .init(

@@ -63,7 +63,7 @@ struct RunningClusterReaderTests {
             Wrong(
                 text: "cluster: x\nservers: [{name: a, ssh: -oProxyCommand=reboot}]",
                 message:
-                    "c.yaml:2: servers[0].ssh: expected USER@HOST or a name of ssh_config, found \"-oProxyCommand=reboot\"; write ssh: root@10.0.0.11"
+                    "c.yaml:2: servers[0].ssh: expected USER@HOST or a name of ssh_config, found \"-oProxyCommand=reboot\"; use a value such as root@10.0.0.11"
             ),
             Wrong(
                 text: "cluster: x\nservers: [{name: a, unit: gotunnel-server}]",
@@ -73,12 +73,12 @@ struct RunningClusterReaderTests {
             Wrong(
                 text: "cluster: x\nservers: [{name: a, unit: 'gotunnel*.service'}]",
                 message:
-                    "c.yaml:2: servers[0].unit: expected the name of a service, found \"gotunnel*.service\"; write unit: gotunnel-server.service"
+                    "c.yaml:2: servers[0].unit: expected the name of a service, found \"gotunnel*.service\"; use a value such as gotunnel-server.service"
             ),
             Wrong(
                 text: "cluster: two words\nservers: [{name: a}]",
                 message:
-                    "c.yaml:1: cluster: expected a name of letters, digits, - . and _, found \"two words\"; write cluster: production-eu"
+                    "c.yaml:1: cluster: expected a name of letters, digits, - . and _, found \"two words\"; use a value such as production-eu"
             ),
             Wrong(
                 text: "cluster: x\nservers: [{name: a, sokcet: /x}]",
@@ -86,7 +86,7 @@ struct RunningClusterReaderTests {
             Wrong(
                 text: "cluster: x\nservers: [{name: a}]\nprobe: {url: 127.0.0.1:6443}",
                 message:
-                    "c.yaml:3: probe.url: expected an address such as https://HOST:PORT/PATH, found \"127.0.0.1:6443\"; write url: https://127.0.0.1:6443/readyz"
+                    "c.yaml:3: probe.url: expected an address such as https://HOST:PORT/PATH, found \"127.0.0.1:6443\"; use a value such as https://127.0.0.1:6443/readyz"
             ),
             Wrong(
                 text: "cluster: x\nservers: [{name: a}]\nprobe: {every: 1ms, url: http://a/}",

@@ -81,11 +81,11 @@ struct ClientDecoder {
         case (false, false):
             report.problem(
                 section.line, section.keyPath("server_addrs"), "there is no server to connect to",
-                "write server_addrs: [\"203.0.113.11:17000\"]")
+                Hint.addition("server_addrs: [\"203.0.113.11:17000\"]"))
         case (false, true) where several?.isEmpty == true && !section.hasItems("server_addrs"):
             report.problem(
                 section.line(of: "server_addrs"), section.keyPath("server_addrs"), "the list is empty",
-                "write server_addrs: [\"203.0.113.11:17000\"]")
+                Hint.addition("server_addrs: [\"203.0.113.11:17000\"]"))
         default: break
         }
         let found = several ?? []
@@ -134,11 +134,12 @@ struct ClientDecoder {
             if !entry.has("listen") || listen?.isEmpty == true && !entry.hasItems("listen") {
                 report.problem(
                     entry.line(of: "listen"), entry.keyPath("listen"), "a forward needs an address to listen on",
-                    "write listen: \"127.0.0.1:6443\"")
+                    Hint.addition("listen: \"127.0.0.1:6443\""))
             }
             let service = entry.value("service", .label.with(example: "apiserver"))
             if !entry.has("service") {
-                report.problem(entry.line, entry.keyPath("service"), "a forward needs a service", "write service: apiserver")
+                report.problem(
+                    entry.line, entry.keyPath("service"), "a forward needs a service", Hint.addition("service: apiserver"))
             }
             var forward = ForwardSettings(listen: listen?.map(\.value) ?? [], service: service ?? "unnamed")
             forward.portProtocol = entry.portProtocol()

@@ -19,12 +19,12 @@ struct ClusterDecoder {
         if !section.has("peers") {
             report.problem(
                 section.line, section.keyPath("peers"), "a cluster needs its voters, the same list on all servers",
-                "write peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]")
+                "list the servers, such as peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]")
         }
         if peers.isEmpty, section.has("peers"), !section.hasItems("peers") {
             report.problem(
                 section.line(of: "peers"), section.keyPath("peers"), "the list is empty: no server could be elected",
-                "write peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]")
+                "list the servers, such as peers: [\"10.0.0.11:17000\", \"10.0.0.12:17000\", \"10.0.0.13:17000\"]")
         }
         report.duplicates(peers, what: "the peer", hint: "remove one of the two", same: ==)
         if context.isCheck, !peers.contains(where: { $0.value == advertise ?? address }) {
@@ -39,7 +39,7 @@ struct ClusterDecoder {
         if cluster.engine == .etcd, !section.has("etcd") || section.isNull("etcd") {
             report.problem(
                 section.line(of: "engine"), section.keyPath("etcd"), "engine: etcd needs the address of an etcd",
-                "write etcd: {endpoints: [\"https://10.0.0.21:2379\"], ca: …, certificate: …, key: …}")
+                "add it, such as etcd: {endpoints: [\"https://10.0.0.21:2379\"], ca: …, certificate: …, key: …}")
         }
         cluster.electionTimeout =
             section.value("election_timeout", .duration(.milliseconds(100)...Duration.seconds(60), example: "1s"))
@@ -58,13 +58,13 @@ struct ClusterDecoder {
         if given.isEmpty {
             report.problem(
                 section.line, section.keyPath("secret_file"), "peers need a secret to authenticate each other",
-                "write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
+                "name a file with the secret, such as secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
         }
         if let listed, listed.isEmpty, !section.hasItems("secrets") {
             report.problem(
                 section.line(of: "secrets"), section.keyPath("secrets"),
                 "the list is empty: peers could not authenticate each other",
-                "write secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
+                "name a file with the secret, such as secret_file: /etc/gotunnel/cluster-secret (openssl rand -hex 32 makes one)")
         }
         if given.contains("secrets"), given.count > 1 {
             report.problem(

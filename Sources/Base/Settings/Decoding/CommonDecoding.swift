@@ -104,7 +104,7 @@ extension Section {
             if case .list(let items) = node("resume_window")?.content, items.count != parts.count { return window }
             report.problem(
                 line(of: "resume_window"), keyPath("resume_window"), "expected two durations, the shorter one first",
-                "write resume_window: [5s, 30s]")
+                Hint.example("[5s, 30s]"))
             return window
         }
         window.withOtherLinks = parts[0].value

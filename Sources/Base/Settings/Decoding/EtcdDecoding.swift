@@ -31,7 +31,7 @@ struct EtcdDecoder {
         if endpoints.isEmpty, !section.hasItems("endpoints") {
             report.problem(
                 section.line(of: "endpoints"), section.keyPath("endpoints"), "there is no endpoint",
-                "write endpoints: [\(Rule.etcdEndpoint.example)]")
+                Hint.addition("endpoints: [\(Rule.etcdEndpoint.example)]"))
         }
         report.duplicates(endpoints, what: "the endpoint", hint: "remove one of the two", same: ==)
         for endpoint in endpoints where endpoint.value.hasPrefix("http://") {

@@ -34,11 +34,12 @@ struct ExposureDecoder {
     private mutating func add(_ entry: Section) {
         let name = entry.found("name", .label)
         if !entry.has("name") {
-            report.problem(entry.line, entry.keyPath("name"), "an exposure needs a name", "write name: kubelet")
+            report.problem(entry.line, entry.keyPath("name"), "an exposure needs a name", Hint.addition("name: kubelet"))
         }
         let targets = entry.found("target", Self.targets)
         if !entry.has("target") {
-            report.problem(entry.line, entry.keyPath("target"), "an exposure needs a target", "write target: \"127.0.0.1:10250\"")
+            report.problem(
+                entry.line, entry.keyPath("target"), "an exposure needs a target", Hint.addition("target: \"127.0.0.1:10250\""))
         }
         let ports = entry.found("remote_port", Self.remotePorts(count: targets?.value.count ?? 1))
         let portProtocol = entry.portProtocol()
@@ -50,7 +51,7 @@ struct ExposureDecoder {
         if let ports, ports.value == 0...0, portProtocol == .udp || bind != nil {
             report.problem(
                 ports.line, ports.path, "a dynamic port cannot have \(bind == nil ? "protocol: udp" : "bind")",
-                "write a fixed port, such as remote_port: 20022")
+                "use a fixed port, such as remote_port: 20022")
         }
         guard let name, let targets, let first = targets.value.first else { return }
         entry.check(Found(value: first, line: targets.line, path: targets.path), carries: portProtocol)
@@ -76,9 +77,9 @@ struct ExposureDecoder {
         }
         let excess: Int = (PortBinding(address: bind, sources: sources).text?.utf8.count ?? 0) - PortBinding.textLimit
         if !entry.hasItems("allow_from") {
-            refuse("it lists no range", "write allow_from: [\"192.0.2.0/24\"], or remove the key to admit any source")
+            refuse("it lists no range", "add one, such as \"192.0.2.0/24\", or remove the key to admit any source")
         } else if !entry.has("remote_port") || ports == 0...0 {
-            refuse("it needs a fixed mapped port", "write one, such as remote_port: 20022")
+            refuse("it needs a fixed mapped port", Hint.addition("remote_port: 20022"))
         } else if excess > 0 {
             refuse("the list is \(excess) characters too long", "merge some ranges, or filter in the controllers' firewall")
         }
@@ -146,7 +147,7 @@ struct ExposureDecoder {
             else { return one.parse(text, quoted).map { [$0] }.mapError { .init($0) } }
             guard let range = PortRange(ports.filter { $0 != " " }) else {
                 let message = "\(PrintableText.quoted(text)): its ports are not an ascending range within 1 to 65535"
-                return .failure(.init(message: message, suggestion: "\"\(prefix)3000-3009\""))
+                return .failure(.init(message: message, hint: Hint.example("\"\(prefix)3000-3009\"")))
             }
             guard case let count = range.last - range.first + 1, count <= Bounds.exposures else {
                 let message = "\(PrintableText.quoted(text)): a client can expose at most \(Bounds.exposures) ports"
@@ -167,7 +168,7 @@ struct ExposureDecoder {
             }
             guard isRange(text) else { return one.parse(text, quoted).map { $0...$0 }.mapError { .init($0) } }
             return Rule<PortRange>.portRange.parse(text.filter { $0 != " " }, quoted).map { $0.first...$0.last }.mapError {
-                .init($0)
+                .init(message: $0.message, suggestion: $0.suggestion)
             }
         }
     }

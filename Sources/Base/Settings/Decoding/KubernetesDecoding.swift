@@ -6,7 +6,8 @@ extension ServerDecoder {
         let example = "/etc/gotunnel/kubeconfig"
         let path = section.file("kubeconfig", example, isPrivate: true, context)
         if !section.has("kubeconfig") {
-            section.report.problem(section.line, section.keyPath("kubeconfig"), "it is missing", "write kubeconfig: \(example)")
+            section.report.problem(
+                section.line, section.keyPath("kubeconfig"), "it is missing", Hint.addition("kubeconfig: \(example)"))
         }
         let settings = ServerKubernetesSettings(
             kubeconfig: path ?? "", intercept: InterceptSettings(section),
@@ -28,7 +29,8 @@ extension ServerDecoder {
         let direct = section.list("direct", .cidr)?.map(\.value) ?? []
 
         if !section.has("socket"), !section.has("addr") {
-            report.problem(section.line, section.path, "it has no listener", "write socket: /run/gotunnel-egress/egress.sock")
+            report.problem(
+                section.line, section.path, "it has no listener", Hint.addition("socket: /run/gotunnel-egress/egress.sock"))
         }
         if section.has("addr") { requireMutualTLS(listeners, section) }
         section.finish()
@@ -47,7 +49,7 @@ extension ServerDecoder {
         if !section.hasItems("client_names") {
             report.problem(
                 section.line(of: "addr"), section.keyPath("client_names"), "addr needs the name in the apiserver's certificate",
-                "write client_names: [kube-apiserver-egress]")
+                "list the names, such as client_names: [kube-apiserver-egress]")
         }
     }
 }

@@ -15,7 +15,7 @@ extension Rule {
             }
             let shown: String = ConfigNode(content: .text(text, quoted: false), line: 1).shown
             let message: String = rejection.message ?? "expected \(self.expected), found \(shown)"
-            let hint: String = rejection.hint ?? "write \(option) \(rejection.suggestion ?? self.example)"
+            let hint: String = self.hint(for: rejection, prefix: "\(option) ")
             throw OptionError(description: "\(option): \(message); \(hint)")
         }
     }

@@ -7,9 +7,9 @@ package struct Rule<Value: Sendable>: Sendable {
     package struct Rejection: Error {
         /// What is wrong; nil for "expected …, found …".
         package var message: String?
-        /// A valid value to suggest; nil for the rule's example.
+        /// The value that was meant; nil if only the rule's example can be given.
         package var suggestion: String?
-        /// The complete hint; nil for "write KEY: …".
+        /// The complete hint; nil for one that is made of the suggestion or the example.
         package var hint: String?
 
         package init(message: String? = nil, suggestion: String? = nil, hint: String? = nil) {
@@ -33,7 +33,7 @@ package struct Rule<Value: Sendable>: Sendable {
     var expansion = Expansion.variables
     /// Completes "expected …".
     package let expected: String
-    /// A value to write instead.
+    /// A valid value, which shows the form.
     package private(set) var example: String
     /// Whether the text must not be shown.
     package var isSecret = false
@@ -53,6 +53,11 @@ package struct Rule<Value: Sendable>: Sendable {
     /// A rule that takes what `read` returns, quoted or not.
     package init(_ expected: String, example: String, reading read: @escaping @Sendable (String) -> Value?) {
         self.init(expected, example: example) { text, _ in read(text).map { .success($0) } ?? .failure(Rejection()) }
+    }
+
+    /// - Parameter prefix: what stands before the value, such as its key.
+    func hint(for rejection: Rejection, prefix: String) -> String {
+        rejection.hint ?? rejection.suggestion.map { "write \(prefix)\($0)" } ?? Hint.example(example)
     }
 
     func expanding(_ expansion: Expansion) -> Rule {
@@ -241,6 +246,9 @@ extension Rule where Value == HostPort {
                         message: "\(shown): these are several addresses",
                         hint: listKey.map { "write \($0): \(list)" } ?? "write one, or a list where the key takes one: \(list)")
                 }
+                if parseError.suggestion == nil, let address = withExampleHost(text, from: example) {
+                    return Rejection(message: "\(shown): \(parseError.message)", hint: Hint.example("\"\(address)\""))
+                }
                 let suggestion = parseError.suggestion ?? completed(text, from: example, form)
                 return Rejection(
                     message: "\(shown): \(parseError.message)", suggestion: suggestion.map { "\"\($0)\"" }, hint: parseError.hint)
@@ -257,10 +265,15 @@ extension Rule where Value == HostPort {
         return "[\(parts.map { "\"\($0)\"" }.joined(separator: ", "))]"
     }
 
-    /// A host without its port, or a port without its host, completed from the example. A target may have any port.
+    /// A port without its host, completed from the example, whose host need not be the one that is meant.
+    private static func withExampleHost(_ text: String, from example: String) -> HostPort? {
+        guard let example = HostPort(example), let port = Int(text.trimmingPrefix(":")) else { return nil }
+        return HostPort(host: example.host, port: port)
+    }
+
+    /// A host without its port, completed from the example. A target may have any port.
     private static func completed(_ text: String, from example: String, _ form: AddressForm) -> String? {
-        guard let example = HostPort(example), !text.dropFirst().contains(":") else { return nil }
-        if let port = Int(text.trimmingPrefix(":")) { return HostPort(host: example.host, port: port)?.description }
+        guard let example = HostPort(example), !text.contains(":"), Int(text) == nil else { return nil }
         return Host(text).map { "\($0):\(form.use == .target ? "PORT" : "\(example.port)")" }
     }
 }
@@ -309,7 +322,26 @@ extension Rule where Value == PortRange {
             return .failure(
                 Rejection(message: "the range \(PrintableText.quoted(text)) ends before it starts", suggestion: "\"\(turned)\""))
         }
-        return .failure(Rejection())
+        return .failure(rejection(ofPorts: text))
+    }
+
+    /// Recognises how firewalls and Docker write ports.
+    private static func rejection(ofPorts text: String) -> Rejection {
+        let shown: String = PrintableText.quoted(text)
+        let parts: [String] = text.lowercased().split(separator: "/").map(String.init)
+        if parts.count == 2, parts.contains(where: ["tcp", "udp"].contains), let range = parts.compactMap({ PortRange($0) }).first
+        {
+            return Rejection(message: "\(shown) has a protocol, but a port counts for both TCP and UDP", suggestion: "\(range)")
+        }
+        if let range = PortRange(text.replacing(":", with: "-")) {
+            return Rejection(message: "\(shown) has a colon, but a range takes a hyphen", suggestion: "\(range)")
+        }
+        let words: [String] = text.split { ",; ".contains($0) }.map(String.init)
+        if (2...20).contains(words.count), words.allSatisfy({ PortRange($0) != nil }) {
+            return Rejection(
+                message: "\(shown) is one item with several ports", hint: "write \(words.joined(separator: ", ")) without quotes")
+        }
+        return Rejection(hint: "use numbers, such as 5432 or 9100-9199")
     }
 }
 

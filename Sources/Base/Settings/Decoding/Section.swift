@@ -41,9 +41,15 @@ package final class Section {
         }
         for entry in entries {
             guard let first = entry.firstLine else { continue }
+            // Removing one of two mappings or lists would drop what only that one has.
+            let hint: String =
+                switch entry.value.content {
+                case .mapping, .list: "merge the two"
+                case .text, .nothing: "remove one of the two"
+                }
             report.problem(
                 entry.line, keyPath(entry.key), "this key is already on \(report.describe(line: first, from: entry.line))",
-                "remove one of the two")
+                hint)
         }
     }
 
@@ -94,7 +100,7 @@ package final class Section {
     package func found<Value>(_ key: String, _ rule: Rule<Value>) -> Found<Value>? {
         guard let entry = entry(key) else { return nil }
         if case .nothing = entry.value.content {
-            report.problem(entry.line, keyPath(key), "it has no value", "write \(key): \(rule.example), or remove the line")
+            report.problem(entry.line, keyPath(key), "it has no value", "\(Hint.example(rule.example)), or remove the line")
             return nil
         }
         return apply(rule, to: entry.value, path: keyPath(key), hintPrefix: "\(key): ")
@@ -105,7 +111,7 @@ package final class Section {
     private func apply<Value>(_ rule: Rule<Value>, to node: ConfigNode, path: String, hintPrefix prefix: String) -> Found<Value>?
     {
         guard case .text(let text, let quoted) = node.content else {
-            report.problem(node.line, path, "expected \(rule.expected), found \(node.shown)", "write \(prefix)\(rule.example)")
+            report.problem(node.line, path, "expected \(rule.expected), found \(node.shown)", Hint.example(rule.example))
             return nil
         }
         let expanded: String
@@ -125,7 +131,7 @@ package final class Section {
             let shown = rule.isSecret ? "something else" : expanded == text ? node.shown : PrintableText.quoted(expanded)
             let origin = expanded != text && text.contains("${") && !rule.isSecret ? " (from \(node.shown))" : ""
             let message = (rejection.message ?? "expected \(rule.expected), found \(shown)") + origin
-            report.problem(node.line, path, message, rejection.hint ?? "write \(prefix)\(rejection.suggestion ?? rule.example)")
+            report.problem(node.line, path, message, rule.hint(for: rejection, prefix: prefix))
             return nil
         }
     }
@@ -151,8 +157,9 @@ package final class Section {
 
     /// The valid items of a list; nil if the key is absent. An empty value is an empty list.
     package func list<Value>(_ key: String, _ rule: Rule<Value>, example: String? = nil, most: Int = 1_000) -> [Found<Value>]? {
-        let example = example ?? asList(key, rule) ?? "[\(rule.example)]"
-        guard let items = items(key, example: example, most: most) else { return nil }
+        let correction: String? = example == nil ? asList(key, rule).map { "write \(key): \($0)" } : nil
+        let hint: String = correction ?? Hint.example(example ?? "[\(rule.example)]")
+        guard let items = items(key, hint: hint, most: most) else { return nil }
         return items.enumerated().compactMap { index, node in
             apply(rule, to: node, path: "\(keyPath(key))[\(index)]", hintPrefix: "")
         }
@@ -176,7 +183,7 @@ package final class Section {
         return found(key, rule).map { [$0] }
     }
 
-    private func items(_ key: String, example: String, most: Int) -> [ConfigNode]? {
+    private func items(_ key: String, hint: String, most: Int) -> [ConfigNode]? {
         guard let entry = entry(key) else { return nil }
         switch entry.value.content {
         case .nothing: return []
@@ -185,8 +192,7 @@ package final class Section {
             report.problem(entry.line, keyPath(key), "expected at most \(most) items, found \(items.count)", "remove some")
             return []
         case .text, .mapping:
-            report.problem(
-                entry.value.line, keyPath(key), "expected a list, found \(entry.value.shown)", "write \(key): \(example)")
+            report.problem(entry.value.line, keyPath(key), "expected a list, found \(entry.value.shown)", hint)
             return nil
         }
     }
@@ -208,11 +214,11 @@ package final class Section {
 
     /// The mappings of a list; nil when the key is absent.
     package func sections(_ key: String, example: String, most: Int = 1_000) -> [Section]? {
-        guard let items = items(key, example: "[\(example)]", most: most) else { return nil }
+        guard let items = items(key, hint: Hint.example("[\(example)]"), most: most) else { return nil }
         return items.enumerated().compactMap { index, node in
             let path = "\(keyPath(key))[\(index)]"
             if case .mapping = node.content { return child(node, path: path, line: node.line) }
-            report.problem(node.line, path, "expected a mapping, found \(node.shown)", "write \(example)")
+            report.problem(node.line, path, "expected a mapping, found \(node.shown)", Hint.example(example))
             return nil
         }
     }

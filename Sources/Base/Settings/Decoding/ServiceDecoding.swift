@@ -30,7 +30,7 @@ extension ServerDecoder {
         if !entry.has("targets") || targets?.isEmpty == true && !entry.hasItems("targets") {
             report.problem(
                 entry.line(of: "targets"), entry.keyPath("targets"), "a service needs a target",
-                "write targets: [\"127.0.0.1:6443\"]")
+                Hint.addition("targets: [\"127.0.0.1:6443\"]"))
         }
         report.duplicates(targets ?? [], what: "the target", hint: "remove one of the two", same: ==)
         var service = ServiceSettings(name: name, targets: targets?.map(\.value) ?? [])

@@ -44,7 +44,7 @@ extension SharedSettings {
             if ports.count > Self.nodePortLimit {
                 decoder.report.problem(
                     kubernetes.line(of: "allow_ports"), kubernetes.keyPath("allow_ports"),
-                    "it has more than \(Self.nodePortLimit) entries", "write ranges, such as 9100-9199")
+                    "it has more than \(Self.nodePortLimit) entries", "use ranges, such as 9100-9199")
             }
             self.nodePorts = ports
             self.directLinks = kubernetes.value("direct_links", .boolean)
@@ -54,6 +54,16 @@ extension SharedSettings {
             self.distribution = kubernetes.value("distribution", .word(Distribution.self, example: "k3s"))
             kubernetes.finish()
         }
-        section.finish()
+        section.finish(elsewhere: Self.place)
+    }
+
+    /// Returns the section that a key at the left margin belongs in.
+    private static func place(of key: String) -> String? {
+        switch key {
+        case "allow_ports", "direct_links", "pod_ports", "prefer_networks", "avoid_networks", "lan_hosts", "distribution":
+            "kubernetes:"
+        case "ports", "allow_bind": "exposures:"
+        default: nil
+        }
     }
 }

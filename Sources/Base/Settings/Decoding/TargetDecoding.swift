@@ -22,7 +22,7 @@ extension Rule where Value == TargetAddress {
         let path = text.hasPrefix("///") ? String(text.dropFirst(2)) : text
         guard path.hasPrefix("/") else {
             let message = "expected an absolute path after unix:, found \(PrintableText.quoted(path))"
-            return .failure(Rejection(message: message, suggestion: "\"unix:/run/app/app.sock\""))
+            return .failure(Rejection(message: message, hint: Hint.example("\"unix:/run/app/app.sock\"")))
         }
         return Rule<String>.socketPath.parse(path, true).map { .unix($0) }.mapError { _ in
             Rejection(message: "the path of a socket must be printable and at most 107 bytes", hint: "use a shorter path")

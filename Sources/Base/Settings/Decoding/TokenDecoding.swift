@@ -55,7 +55,7 @@ struct TokenDecoder {
     }
 
     private static let advice =
-        "write token_file: /etc/gotunnel/token (gotunnelctl token new generates one) or set $\(SecretSource.variable)"
+        "add one, such as token_file: /etc/gotunnel/token (gotunnelctl token new generates it), or set $\(SecretSource.variable)"
 
     private func fallback(required: Bool) -> SecretSource? {
         // A key that is present but invalid has been reported already.
@@ -73,12 +73,13 @@ struct TokenDecoder {
         for entry in listed {
             let id = entry.found("id", .label.with(example: "worker-1"))
             if !entry.has("id") {
-                report.problem(entry.line, entry.keyPath("id"), "each entry of tokens needs an id", "write id: worker-1")
+                report.problem(entry.line, entry.keyPath("id"), "each entry of tokens needs an id", Hint.addition("id: worker-1"))
             }
             let source = entry.secretSource("token", "token_file", context)
             if source == nil, !entry.has("token"), !entry.has("token_file") {
                 report.problem(
-                    entry.line, entry.keyPath("token_file"), "there is no token", "write token_file: /etc/gotunnel/worker-1.token"
+                    entry.line, entry.keyPath("token_file"), "there is no token",
+                    Hint.addition("token_file: /etc/gotunnel/worker-1.token")
                 )
             }
             let clients = entry.list("clients", .pattern)?.map(\.value) ?? []

@@ -11,7 +11,7 @@ extension Section {
         var headers = WebSocketHeaders()
         // The usual message would show the text, which probably has the secret in it.
         if case .text? = node(key)?.content {
-            report.problem(line(of: key), keyPath(key), "expected a mapping, found text", "write \(key): {X-Gateway-Key: VALUE}")
+            report.problem(line(of: key), keyPath(key), "expected a mapping, found text", Hint.example("{X-Gateway-Key: VALUE}"))
             return headers
         }
         guard let section = section(key) else { return headers }

@@ -8,6 +8,11 @@ package enum PackageLayout {
     package static let directory = "/etc/gotunnel"
     private static let secrets = "\(directory)/secrets"
 
+    /// Whether `gotunnelctl join` keeps a worker's token at this path, or systemd a credential that it has made of one.
+    static func isWorkerToken(_ path: String) -> Bool {
+        path.wholeMatch(of: #/.*/(etc/gotunnel/secrets/|secret_)worker-token(-[^/]+)?/#) != nil
+    }
+
     /// The configuration files of the units among the names in `directory`, as paths.
     package static func configurations(among names: [String]) -> [String] {
         names.sorted().map { "\(directory)/\($0)" }.filter { service(of: $0) != nil }

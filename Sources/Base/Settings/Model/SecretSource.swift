@@ -38,7 +38,9 @@ package enum SecretSource: Sendable, Hashable {
         do {
             contents = try configEnvironment.files.read(path, limit: limit)
         } catch {
-            throw SecretError(message: "cannot read \(shown): \(error)", hint: error.hint)
+            let isLostToken: Bool = error == .missing && PackageLayout.isWorkerToken(path)
+            let rejoin = "run gotunnelctl invite NAME --replace on a controller, and join with that invitation"
+            throw SecretError(message: "cannot read \(shown): \(error)", hint: isLostToken ? rejoin : error.hint)
         }
         if contents.isReadableByOthers, !isCredential(path, in: configEnvironment) {
             throw SecretError(
