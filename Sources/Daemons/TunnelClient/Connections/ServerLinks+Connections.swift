@@ -117,7 +117,8 @@ extension ServerLinks: ServerConnectionOwner {
         self.remove(connection.endpoint)
         var reason = end.description
         if case .closedByPeer(let close) = end, close.code == .superseded {
-            reason = "another process with this client's state directory took over; a copied installation needs its own state_dir"
+            reason = "another process took over: \(Takeovers.explanation)"
+            self.takeovers.record(at: self.now)
             let wait = self.plan.sessionEnded(connection.endpoint, .takenOver, now: self.now, using: &self.rng)
             self.logger.error("\(reason)", metadata: ["retry_seconds": "\(wait?.inSeconds ?? 0)"])
         } else {

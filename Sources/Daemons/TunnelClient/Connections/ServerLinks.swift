@@ -45,6 +45,7 @@ final class ServerLinks {
     let environment: TransportEnvironment
     let logger: Logger
     var plan: LinkPlan
+    var takeovers = Takeovers()
     var directory: ServerDirectory
     private(set) var settings: ClientSettings
     private(set) var table: [Endpoint: ServerConnection] = [:] {

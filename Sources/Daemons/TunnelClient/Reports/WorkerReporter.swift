@@ -47,6 +47,7 @@ final class WorkerReporter {
     /// Not what the servers know anyway, such as the health of exposures and services.
     private static func findings(of worker: ClientLoop) -> [DaemonReport.Finding] {
         var findings: [DaemonReport.Finding] = []
+        if worker.links.takeovers.areRecurring(at: worker.links.now) { findings.append(.init("name", Takeovers.explanation)) }
         if let problem = worker.port?.problem { findings.append(.init("client.listen", problem)) }
         let announced: [[String: Bool]] = worker.links.connections.filter(\.isUp).compactMap(\.services)
         for forward in worker.forwards.entries {

@@ -46,7 +46,9 @@ struct RemovalPlan {
         case .worker: try self.describeWorker(in: &result, now: now)
         case .controller: try self.describeController(in: &result, now: now)
         }
-        if self.isNode { result.remaining.append("delete its Node: kubectl delete node \(self.name)") }
+        if self.isNode {
+            result.remaining.append("if it leaves Kubernetes too, delete its Node: kubectl delete node \(self.name)")
+        }
         return result
     }
 
@@ -104,7 +106,7 @@ struct RemovalPlan {
         if !isEnrolled, result.changed {
             result.remaining.append("if it has a hand-written token or certificate, take that out of the servers' configuration")
         }
-        result.remaining.append("if the machine stays in use, run there: gotunnelctl leave")
+        result.remaining.append("if the machine stays in use and has not left yet, run there: gotunnelctl leave")
     }
 
     private func describeController(in result: inout RemovalResult, now: Timestamp) throws(AdminError) {
@@ -128,7 +130,7 @@ struct RemovalPlan {
         if result.changed { result.effects.append("it is no longer listed, dialled, or reported as down") }
         result.remaining = self.records.waysBack(for: self.name, as: .controller, at: now)
         result.remaining += [
-            "if the machine stays in use or comes back, run there: gotunnelctl leave --force",
+            "if the machine stays in use or comes back, and has not left yet, run there: gotunnelctl leave --force",
             self.hasClusterSecret
                 ? "unless its disk is erased, it knows the cluster secret: gotunnelctl cluster rotate-secret"
                 : "unless its disk is erased, revoke its certificate",
