@@ -3,7 +3,7 @@ import AdminModel
 import Testing
 
 @Suite struct RouteTablesTests {
-    private func text(_ rows: [RouteRow]) -> String { RouteTables.of(rows).map { $0.render() }.joined(separator: "\n") }
+    private func text(_ rows: [RouteRow]) -> String { RouteTables.text(of: rows, isForTerminal: false) }
 
     private func node(_ name: String, _ address: String, via: RouteRow.Via?, reason: String? = nil) -> [RouteRow] {
         zip([name, address], [RouteRow.Kind.node, .address]).map {
@@ -50,6 +50,25 @@ import Testing
 
                 DESTINATION    VIA
                 0.0.0.0:17100  this worker's listener
+
+                """)
+    }
+
+    @Test func aTerminalGetsOneDestinationALineAndTheReasonBelow() {
+        let rows: [RouteRow] =
+            self.node("w4", "198.19.0.4", via: nil, reason: "not linked")
+            + [RouteRow(path: "w1 > w3", problem: "NAT"), RouteRow(path: "w1 > w5", problem: "NAT")]
+        #expect(
+            RouteTables.text(of: rows, isForTerminal: true) == """
+                NEEDS ATTENTION  VIA  STATE
+                w4               -    offline
+                198.19.0.4       -    offline
+                  not linked
+
+                PATH     VIA
+                w1 > w3  servers
+                w1 > w5  servers
+                  NAT
 
                 """)
     }

@@ -24,6 +24,8 @@ package struct AdminClient: Sendable {
     package let socket: String
     /// For a whole request, except a drain with `wait`.
     package let timeout: Duration
+    /// False if the machine has no configuration, so that there is no service to start.
+    package var isSetUp: Bool = true
 
     /// `total` is the number of rows of a list that match the filter.
     package typealias Answer = (body: [UInt8], total: Int?)
@@ -295,9 +297,12 @@ package struct AdminClient: Sendable {
     private func notRunning() -> AdminClientError {
         let instance: Substring? = socket.wholeMatch(of: #//run/gotunnel-client-(.+)/client\.sock/#)?.output.1
         let unit: String = socket.hasSuffix("client.sock") ? "gotunnel-client" : "gotunnel-server"
+        let absence = "no gotunnel-server or -client is listening at \(PrintableText.clean(socket))"
+        let service: String = unit + (instance.map { "@\(PrintableText.clean($0))" } ?? "")
         return AdminClientError(
-            description: "no gotunnel-server or -client is listening at \(PrintableText.clean(socket)); is it running?"
-                + " (systemctl status \(unit)\(instance.map { "@\(PrintableText.clean($0))" } ?? ""))", exitCode: 69)
+            description: isSetUp
+                ? "\(absence); is it running? (systemctl status \(service))"
+                : "this machine is not set up, and \(absence); run gotunnelctl init or join, or pass --socket", exitCode: 69)
     }
 
     private func explain(_ error: any Error, _ timeout: Duration) -> AdminClientError {

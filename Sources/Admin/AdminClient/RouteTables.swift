@@ -5,7 +5,9 @@ package enum RouteTables {
     /// Destinations that are reached in the same way.
     private struct Line {
         let first: RouteRow
+        /// Only the first path has the name of its near end.
         var destinations: [String]
+        var fullDestinations: [String]
     }
 
     private struct Key: Hashable {
@@ -18,23 +20,32 @@ package enum RouteTables {
     /// Enough for a Node's name, and its address and podCIDR in both families.
     private static let destinationsPerLine: Int = 5
 
-    /// Returns the tables that have rows.
-    package static func of(_ rows: [RouteRow]) -> [Table] {
-        var attention = Table([.init("NEEDS ATTENTION"), .init("VIA"), .init("STATE"), .init("REASON")])
-        var paths = Table([.init("PATH"), .init("VIA"), .init("REASON")])
+    /// Cuts nothing. A terminal gets one destination a line, with the reason below those that share it.
+    package static func text(of rows: [RouteRow], isForTerminal: Bool) -> String {
+        let reason: [Table.Column] = isForTerminal ? [] : [.init("REASON")]
+        var attention = Table([.init("NEEDS ATTENTION"), .init("VIA"), .init("STATE")] + reason)
+        var paths = Table([.init("PATH"), .init("VIA")] + reason)
         var others = Table([.init("DESTINATION"), .init("VIA")])
         for line in self.lines(of: rows) {
             let row: RouteRow = line.first
-            let cells: [String] = [line.destinations.joined(separator: ", "), self.via(of: row)]
+            func add(_ cells: [String], reason: String?, to table: inout Table) {
+                guard isForTerminal else {
+                    table.add([line.destinations.joined(separator: ", ")] + cells + [reason ?? ""])
+                    return
+                }
+                for destination in line.fullDestinations {
+                    table.add([destination] + cells, note: destination == line.fullDestinations.last ? reason : nil)
+                }
+            }
             if row.state == .ok, row.kind == .path, row.via != .listener {
-                paths.add(cells + [row.note ?? ""])
+                add([self.via(of: row)], reason: row.note, to: &paths)
             } else if row.state == .ok, row.reason == nil {
-                others.add(cells)
+                add([self.via(of: row)], reason: nil, to: &others)
             } else {
-                attention.add(cells + [row.state.rawValue, row.reason ?? ""])
+                add([self.via(of: row), row.state.rawValue], reason: row.reason, to: &attention)
             }
         }
-        return [attention, paths, others].filter { !$0.isEmpty }
+        return [attention, paths, others].filter { !$0.isEmpty }.map { $0.render() }.joined(separator: "\n")
     }
 
     /// The API says `direct` both for a link between two workers and for what a server dials without a tunnel.
@@ -66,9 +77,10 @@ package enum RouteTables {
             if let index = latest[key], lines[index].destinations.contains(destination) { continue }
             if let index = latest[key], lines[index].destinations.count < self.destinationsPerLine {
                 lines[index].destinations.append(destination)
+                lines[index].fullDestinations.append(row.destination)
             } else {
                 latest[key] = lines.count
-                lines.append(Line(first: row, destinations: [row.destination]))
+                lines.append(Line(first: row, destinations: [row.destination], fullDestinations: [row.destination]))
             }
         }
         return lines

@@ -19,29 +19,39 @@ package struct Table: Sendable {
     /// The minimum width of a truncated column, so that it stays readable.
     private static let minimumWidth = 6
     private static let gap = "  "
+    /// A finding fits with its remedy.
+    private static let longestText: Int = 1_000
 
     private let columns: [Column]
     private var rows: [[String]] = []
+    /// The keys are the indices of rows.
+    private var notes: [Int: String] = [:]
 
     package init(_ columns: [Column]) {
         self.columns = columns
     }
 
     /// Adds a row. Cells are made printable; missing ones are empty, surplus ones dropped, and an empty one is shown as `-`.
-    package mutating func add(_ cells: [String]) {
+    ///
+    /// - Parameter note: stands on a line of its own below the row, and is never truncated.
+    package mutating func add(_ cells: [String], note: String? = nil) {
+        notes[rows.count] = note.map { PrintableText.clean($0, limit: Self.longestText) }
         let cells = cells.prefix(columns.count) + Array(repeating: "", count: max(0, columns.count - cells.count))
-        rows.append(cells.map { $0.isEmpty ? "-" : PrintableText.clean($0) })
+        rows.append(cells.map { $0.isEmpty ? "-" : PrintableText.clean($0, limit: Self.longestText) })
     }
 
     package var isEmpty: Bool { rows.isEmpty }
+
+    /// The width that it needs to show every cell in full.
+    package var width: Int { fit(nil).reduce(0, +) + Self.gap.count * max(0, columns.count - 1) }
 
     /// The table's lines, each with a line feed and without trailing spaces.
     ///
     /// - Parameter width: the terminal's width. The widest columns are truncated with `…` to fit; `nil` truncates nothing.
     package func render(width: Int? = nil) -> String {
         let widths = fit(width)
-        let titles = columns.map(\.title)
-        return ([titles] + rows).map { line($0, widths) }.joined()
+        let body: [String] = rows.indices.map { line(rows[$0], widths) + (notes[$0].map { "  \($0)\n" } ?? "") }
+        return line(columns.map(\.title), widths) + body.joined()
     }
 
     private func fit(_ limit: Int?) -> [Int] {
@@ -49,7 +59,7 @@ package struct Table: Sendable {
             rows.reduce(columns[index].title.count) { max($0, $1[index].count) }
         }
         guard let limit else { return widths }
-        var total = widths.reduce(0, +) + Self.gap.count * max(0, widths.count - 1)
+        var total: Int = width
         while total > limit, let widest = widths.indices.max(by: { widths[$0] < widths[$1] }), widths[widest] > Self.minimumWidth
         {
             widths[widest] -= 1

@@ -20,7 +20,7 @@ struct Config: AsyncParsableCommand {
         var kind: ConfigExamples.Kind
 
         func run() {
-            Console.write(ConfigExamples.text(for: kind))
+            Console.write(verbatim: ConfigExamples.text(for: kind))
         }
     }
 
@@ -48,7 +48,7 @@ struct Config: AsyncParsableCommand {
                 }
                 try StateFile.write(Array(outcome.yaml.utf8), toUserPath: output, mode: 0o600)
             } else {
-                Console.write(outcome.yaml)
+                Console.write(verbatim: outcome.yaml)
             }
             for remark in outcome.remarks { Console.remark(remark) }
         }

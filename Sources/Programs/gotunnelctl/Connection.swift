@@ -28,7 +28,16 @@ struct Connection: ParsableArguments {
         let ofInstance: String? = instance.map {
             Machine(hostName: "", usesSystemd: false, instance: $0.text).adminSocket(of: .client)
         }
-        return AdminClient(socket: socket ?? ofInstance ?? Self.defaultSocket(preferring: role))
+        if let named = socket ?? ofInstance { return AdminClient(socket: named) }
+        var client = AdminClient(socket: Self.defaultSocket(preferring: role))
+        client.isSetUp = Self.isSetUp
+        return client
+    }
+
+    private static var isSetUp: Bool {
+        // A directory that this user may not read can hold a configuration.
+        guard let names = try? SystemFiles().names(in: PackageLayout.directory) else { return true }
+        return names.contains { $0.hasSuffix(".yaml") }
     }
 
     /// Rewrites `--socket X status` as `status --socket X`: the parser accepts an option only after its subcommand.

@@ -1,3 +1,4 @@
+import AdminModel
 import Synchronization
 
 #if canImport(Glibc)
@@ -6,7 +7,7 @@ import Glibc
 import Musl
 #endif
 
-/// Unbuffered writes to standard output and standard error.
+/// Unbuffered writes to standard output and standard error. On a terminal, text is wrapped at words, and bytes are not.
 enum Console {
     private static let continuesWithoutOutput = Atomic<Bool>(false)
     private static let outputError = Atomic<CInt>(0)
@@ -18,6 +19,11 @@ enum Console {
     }
 
     static func write(_ text: String) {
+        write(verbatim: wrapped(text, for: STDOUT_FILENO))
+    }
+
+    /// For a file's contents, in which a line break has a meaning.
+    static func write(verbatim text: String) {
         write(Array(text.utf8))
     }
 
@@ -36,6 +42,10 @@ enum Console {
 
     /// Writes a line to standard error, keeping standard output clean for the result.
     static func remark(_ text: String) {
+        remark(verbatim: wrapped(text, for: STDERR_FILENO))
+    }
+
+    static func remark(verbatim text: String) {
         write(Array((text + "\n").utf8), to: STDERR_FILENO)
     }
 
@@ -51,9 +61,17 @@ enum Console {
 
     /// The terminal's width, 80 if unknown; `nil` for a pipe or a file.
     static var width: Int? {
-        guard isTerminal else { return nil }
+        isTerminal ? columns(of: STDOUT_FILENO) ?? 80 : nil
+    }
+
+    private static func columns(of descriptor: CInt) -> Int? {
         var size = winsize()
-        return ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0 ? Int(size.ws_col) : 80
+        return ioctl(descriptor, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0 ? Int(size.ws_col) : nil
+    }
+
+    /// A terminal without a size is read by a program, as under `ssh -tt`, so its lines stay whole like those of a pipe.
+    private static func wrapped(_ text: String, for descriptor: CInt) -> String {
+        columns(of: descriptor).map { LineWrapper(width: $0).wrap(text) } ?? text
     }
 
     @discardableResult

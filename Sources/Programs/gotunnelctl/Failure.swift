@@ -1,4 +1,5 @@
 import AdminClient
+import ArgumentParser
 import ClusterRecords
 import Identity
 import Provisioning
@@ -15,9 +16,16 @@ struct Failure: Error {
         self.exitCode = exitCode
     }
 
-    private init(places error: SettingsError) {
-        message = error.description
-        exitCode = 78
+    init(lines: String, exitCode: Int32) {
+        self.message = lines
+        self.exitCode = exitCode
+    }
+
+    /// Takes over the argument parser's message for wrong usage, which it would not wrap; `nil` for its other errors.
+    init?(usage error: any Error) {
+        let message: String = GotunnelCtl.fullMessage(for: error)
+        guard GotunnelCtl.exitCode(for: error) == .validationFailure, !message.isEmpty else { return nil }
+        self.init(lines: message, exitCode: ExitCode.validationFailure.rawValue)
     }
 
     /// Maps an error from the libraries; `nil` for the argument parser's errors, which it prints itself.
@@ -27,7 +35,7 @@ struct Failure: Error {
         case let error as AdminClientError: self.init(error.description, exitCode: error.exitCode)
         case let error as EnrolmentError: self.init(error.description, exitCode: error.exitCode)
         case let error as SetupError: self.init(error.description, exitCode: error.kind.rawValue)
-        case let error as SettingsError: self.init(places: error)
+        case let error as SettingsError: self.init(lines: error.description, exitCode: 78)
         case let error as OptionError: self.init(error.description, exitCode: 64)
         case let error as SecretError: self.init(error.description, exitCode: 78)
         case let error as TokenError: self.init(error.description, exitCode: 78)

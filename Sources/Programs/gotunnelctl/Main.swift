@@ -25,8 +25,18 @@ enum Main {
         do { return try GotunnelCtl.parseAsRoot(arguments) } catch let error
             where GotunnelCtl.exitCode(for: error) == .validationFailure
         {
-            throw UnknownSubcommand.failure(in: arguments) ?? error
+            throw UnknownSubcommand.failure(in: arguments) ?? Join.failure(ofInvitationIn: arguments)
+                ?? self.failure(ofOutputOptionIn: arguments) ?? error
         }
+    }
+
+    /// Returns advice if the command would work with `--json` in place of kubectl's `-o json`.
+    private static func failure(ofOutputOptionIn arguments: [String]) -> Failure? {
+        let corrected: String = arguments.joined(separator: "\n").replacing(/\n(-o|--output)[\n=]?json/, with: "\n--json")
+        guard (try? GotunnelCtl.parseAsRoot(corrected.split(separator: "\n").map(String.init))) != nil,
+            corrected.contains("--json")
+        else { return nil }
+        return Failure("there is no option for the output's format; for JSON, pass --json", exitCode: 64)
     }
 
     private static func control() async {
@@ -48,7 +58,7 @@ enum Main {
             }
             Console.exitIfOutputFailed()
         } catch {
-            guard let failure = Failure(error) else { GotunnelCtl.exit(withError: error) }
+            guard let failure = Failure(error) ?? Failure(usage: error) else { GotunnelCtl.exit(withError: error) }
             Console.remark(failure.message)
             exit(failure.exitCode)
         }

@@ -14,8 +14,9 @@ struct Nodes: AsyncParsableCommand {
                               [--offset <number>] [--limit <number>]
             """,
         discussion: """
-            Run it on a controller. It lists the controllers, the workers and any other Kubernetes Nodes, each with its \
-            worst finding. It shows what the daemons know, and probes nothing; gotunnelctl doctor does.
+            Run it on a controller. It lists the controllers, the workers and any other Kubernetes Nodes, and their \
+            findings. In a pipe, each machine has one line, with its worst finding. It shows what the daemons know, and probes \
+            nothing; gotunnelctl doctor does.
             """)
 
     @Argument(help: "Show only the machine with this name or node address, with all its findings.", completion: .machines)
@@ -33,7 +34,7 @@ struct Nodes: AsyncParsableCommand {
 
     func run() async throws {
         guard let name else {
-            try selection.print(try await fetch(selection.query), of: "machines", output) { [NodesText.table($0)] }
+            try await list()
             return
         }
         let unknown = Failure("no machine is called \(PrintableText.quoted(name)); see gotunnelctl nodes", exitCode: 69)
@@ -42,7 +43,16 @@ struct Nodes: AsyncParsableCommand {
         let body: [UInt8] = try await fetch(ListQuery(filter: "\(key)=\(valid)")).body
         let rows: [NodeRow] = try AdminClient.decode(body)
         guard !rows.isEmpty else { throw unknown }
-        Console.write(output.json ? body : Array(rows.map(NodesText.details).joined(separator: "\n").utf8))
+        if output.json { Console.write(body) } else { Console.write(rows.map(NodesText.details).joined(separator: "\n")) }
+    }
+
+    private func list() async throws {
+        var advice: String?
+        try selection.print(try await fetch(selection.query), of: "machines", output) { (rows: [NodeRow]) in
+            advice = NodesText.adviceOnOtherNodes(in: rows)
+            return NodesText.list(rows, width: Console.width)
+        }
+        if let advice { Console.remark("\n" + advice) }
     }
 
     private func fetch(_ query: ListQuery) async throws -> AdminClient.Answer {
@@ -52,5 +62,12 @@ struct Nodes: AsyncParsableCommand {
             throw Failure(
                 "the running daemon is older than this command; run gotunnelctl upgrade, or see workers and peers", exitCode: 69)
         }
+    }
+}
+
+extension AdminClient {
+    /// Returns the machines that match a filter. It serves advice alone, so a daemon that cannot answer gives none.
+    func machines(matching filter: String) async -> [NodeRow] {
+        (try? await Self.decode(self.list("nodes", ListQuery(filter: filter)).body)) ?? []
     }
 }

@@ -15,8 +15,8 @@ struct Routes: AsyncParsableCommand {
             between workers, by a direct link or through the servers, and those to workers that a controller dials. Last are \
             all other destinations; "no tunnel" means that a controller reaches one over its own network.
 
-            Destinations that are reached in the same way share a line. For --json, --filter, --offset and --limit, each is \
-            a row.
+            In a pipe, destinations that are reached in the same way share a line. For --json, --filter, --offset and \
+            --limit, each is a row.
             """)
 
     @OptionGroup var connection: Connection
@@ -25,6 +25,6 @@ struct Routes: AsyncParsableCommand {
 
     func run() async throws {
         let answer: AdminClient.Answer = try await connection.client.list("routes", selection.query)
-        try selection.print(answer, of: "routes", output, as: RouteTables.of)
+        try selection.print(answer, of: "routes", output) { RouteTables.text(of: $0, isForTerminal: Console.isTerminal) }
     }
 }

@@ -13,8 +13,20 @@ struct SettingsCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings", abstract: "Show and change the cluster settings.",
         discussion: """
-            The cluster stores services, clients, exposures.ports, exposures.allow_bind and kubernetes.allow_ports. A \
-            server's own file still counts: its services win, both policies must allow, and its allow_ports are added.
+            The cluster stores services, clients, exposures.ports and exposures.allow_bind. With the node network, it also \
+            stores these under kubernetes:
+
+              allow_ports      further ports that the Nodes admit from the tunnel
+              lan_hosts        hosts in the controllers' network that workers reach
+              direct_links     whether workers link to each other directly
+              pod_ports        whether the ports of host-network pods are admitted
+              prefer_networks  networks that a direct link should use
+              avoid_networks   networks that it must not use
+              distribution     k3s, rke2, k0s or microk8s, if the Nodes do not tell
+
+            init turns direct_links and pod_ports on, and they stay on until they are set to false.
+
+            A server's own file still counts: its services win, both policies must allow, and its allow_ports are added.
             """,
         subcommands: [Show.self, Edit.self, Apply.self])
 
@@ -30,7 +42,7 @@ struct SettingsCommands: AsyncParsableCommand {
                 Console.write(try await connection.client.raw("/v1/settings"))
                 return
             }
-            Console.write(SettingsInEffect(try await connection.client.settings()).shown.fileText)
+            Console.write(verbatim: SettingsInEffect(try await connection.client.settings()).shown.fileText)
         }
     }
 
@@ -38,8 +50,8 @@ struct SettingsCommands: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Change the cluster settings in $VISUAL or $EDITOR.",
             discussion: """
-                Deleting pod_ports or direct_links turns it off. If the settings are invalid, or someone else has changed them \
-                meanwhile, your text is kept in a file.
+                Deleting pod_ports or direct_links turns it off. If the settings are invalid, it offers to reopen the editor. \
+                Text that is not applied is kept in a file. gotunnelctl settings --help lists the keys.
                 """)
 
         @OptionGroup var connection: Connection
@@ -51,15 +63,25 @@ struct SettingsCommands: AsyncParsableCommand {
             let path =
                 "\(environment["TMPDIR"] ?? "/tmp")/gotunnel-settings-\(String(UInt64.random(in: 1 ... .max), radix: 36)).yaml"
             try StateFile.write(Array(SettingsInEffect(current).shown.fileText.utf8), to: path, mode: 0o600)
-            do {
-                try Editor.edit(path, environment: environment)
-                try await SettingsCommands.apply(
-                    file: path, over: current, omission: .turnsOff, isDryRun: false, consent, connection.client)
-            } catch {
-                Console.remark("Your text is in \(path). When it is ready: gotunnelctl settings apply \(path)")
-                throw error
+            while true {
+                do {
+                    try Editor.edit(path, environment: environment)
+                    try await SettingsCommands.apply(
+                        file: path, over: current, omission: .turnsOff, isDryRun: false, consent, connection.client)
+                    unlink(path)
+                    return
+                } catch {
+                    let failure: Failure = Failure(error) ?? Failure("\(error)", exitCode: 1)
+                    Console.remark(failure.message)
+                    // The question throws for a no.
+                    let editsAgain: Bool =
+                        error is SettingsError && consent.canAsk && (try? Console.confirm("Edit again?")) != nil
+                    if editsAgain { continue }
+                    throw Failure(
+                        lines: "Your text is in \(path). When it is ready: gotunnelctl settings apply \(path)",
+                        exitCode: failure.exitCode)
+                }
             }
-            unlink(path)
         }
     }
 
@@ -115,7 +137,7 @@ struct SettingsCommands: AsyncParsableCommand {
                     + "merge it with gotunnelctl settings show, or delete its revision line to overwrite them", exitCode: 69)
         }
         for line in LineDiff.lines(from: effect.shown.text, to: effect.showing(new.text)) {
-            Console.write(PrintableText.clean(line, limit: 1_000) + "\n")
+            Console.write(verbatim: PrintableText.clean(line, limit: 1_000) + "\n")
         }
         let losses: [String] = try await Self.losses(under: new, admin)
         for loss in losses { Console.warn(loss) }

@@ -50,13 +50,15 @@ extension TableCommand {
 
     func fetch() async throws -> AdminClient.Answer { try await connection.client.list(Self.resource, selection.query) }
 
-    func run() async throws { try selection.print(try await fetch(), of: Self.resource, output) { [table(of: $0)] } }
+    func run() async throws {
+        try selection.print(try await fetch(), of: Self.resource, output) { table(of: $0).render(width: Console.width) }
+    }
 }
 
 extension Selection {
     /// Prints the selected rows of a list, and on standard error how many there are in all.
     func print<Row: Decodable>(
-        _ answer: AdminClient.Answer, of resource: String, _ output: Output, as tables: ([Row]) -> [Table]
+        _ answer: AdminClient.Answer, of resource: String, _ output: Output, as text: ([Row]) -> String
     ) throws {
         let (body, total) = answer
         if output.json {
@@ -65,7 +67,7 @@ extension Selection {
         }
         let rows: [Row] = try AdminClient.decode(body)
         let subject: String = filter.isEmpty ? resource : "matching \(resource)"
-        if !rows.isEmpty { Console.write(tables(rows).map { $0.render(width: Console.width) }.joined(separator: "\n")) }
+        if !rows.isEmpty { Console.write(text(rows)) }
         if let total, rows.count < total {
             Console.remark(
                 rows.isEmpty

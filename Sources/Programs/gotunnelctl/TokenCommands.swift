@@ -73,7 +73,7 @@ struct TokenCommand: AsyncParsableCommand {
                 Console.write(token.reveal() + "\n")
             }
             if let append { try Self.add("\(token.reveal()) \(clients.joined(separator: " "))\n", to: append) }
-            for line in advice() { Console.remark(line) }
+            for line in advice() { Console.remark(verbatim: line) }
         }
 
         private static func ids(in path: String) throws -> Set<String> {

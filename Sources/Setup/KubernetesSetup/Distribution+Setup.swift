@@ -51,9 +51,11 @@ extension Distribution {
         switch self {
         case .k3s:
             return start
-                + "install or start the agent as usual:\n\n  k3s agent --server https://\(host):\(apiserver?.port ?? 6_443) --token TOKEN"
+                + "install or start the agent as usual, but without --node-ip, --node-name and --flannel-iface:"
+                + "\n\n  k3s agent --server https://\(host):\(apiserver?.port ?? 6_443) --token TOKEN"
         case .rke2:
-            return start + "install or start the agent as usual:\n\n  rke2 agent --server https://\(host):9345 --token TOKEN"
+            return start + "install or start the agent as usual, but without --node-ip and --node-name:"
+                + "\n\n  rke2 agent --server https://\(host):9345 --token TOKEN"
         case .k0s:
             return start + "run:\n\n  k0s worker --kubelet-extra-args='--node-ip=\(address) --hostname-override=\(name)' TOKEN"
         case .microk8s:
@@ -66,7 +68,7 @@ extension Distribution {
     static func agentCommands(name: String, address: NodeIP, apiserver: HostPort?) -> String {
         let host: String = apiserver.map { "\($0.host)" } ?? "CONTROLLER"
         return """
-            Its node address is \(address), which its kubelet must use. kubeadm is not installed here. Install it, repeat this
+            Its node address is \(address), which its kubelet must use. kubeadm is not installed here. Install it, repeat this \
             command and run kubeadm join; or start the agent of k3s, RKE2 or k0s, with that distribution's TOKEN:
 
               k3s agent --node-ip \(address) --flannel-iface \(NodeNetworkSettings.interface) --node-name \(name) \

@@ -92,9 +92,11 @@ extension Integration {
 
         @Test(arguments: [
             ("status --interval 2d", "--interval: expected a duration from 100ms to 24h, found \"2d\"; write --interval 24h"),
-            ("doctor --timeout soon", "--timeout: expected a duration from 100ms to 10m, found \"soon\"; write --timeout 5s"),
+            ("doctor --timeout soon", "--timeout: expected a duration from 100ms to 10m, found \"soon\"; use a value such as 5s"),
             ("invite w1 --ttl 30", "--ttl: 30 has no unit; write one of 30ms, 30s, 30m, 30h, 30d"),
-            ("pki issue --dir d --role client --name w1 --days 36h", "found \"36h\"; write --days 90"),
+            ("pki issue --dir d --role client --name w1 --days 36h", "found \"36h\"; use a value such as 90"),
+            ("nodes -o json", "for JSON, pass --json"), ("list", "gotunnelctl nodes lists"), ("update", "gotunnelctl upgrade"),
+            ("join gtj1_AA13 -b3JrZXI", "run gotunnelctl join alone and paste it"),
             ("connect w1 ssh --listen 0.0.0.0:8080", "expected a port of 127.0.0.1"),
         ])
         func aRejectedOptionIsExplained(line: String, reason: String) async throws {

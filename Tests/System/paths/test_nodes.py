@@ -36,6 +36,9 @@ def test_a_day_of_listing_pinging_and_removing(world):
     for word in "W1", address:
         assert [row["name"] for row in world["c1"].ctl("nodes", word)] == ["w1"]
     assert world.type("c1", "nodes", "w").returncode == 69
+    assert "run gotunnelctl remove w1" in world.type("c1", "remove", address).stderr
+    for words in ["nodes"], ["invite", "n2"]:
+        assert "gotunnelctl invite n2 --node-ip 10.0.0.22" in world.type("c1", *words).stderr
     assert "1 of 1 answered" in world.must("c1", "ping", "-c1", "w1")
     refusals = {world.type("w1", *words.split()).stderr for words in ("nodes", "peers", "leader", "workers", "invite w3")}
     assert refusals == {"gotunnelctl: this machine is a worker; run this on a controller\n"}

@@ -65,9 +65,10 @@ struct Init: MachineCommand {
                 + PodNetworkSteps(.server, on: existing.machine).setUp(isOn: mode.podNetwork != nil)
             extra.after += try await ClusterSettingsSteps.setUp(existing, mode: mode)
         }
-        let report = SetupReport(options)
+        let report = SetupReport(options, putsResultFirst: true)
+        defer { report.showHeldSteps() }
         let state = try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)
-        _ = await report.describe(nodes)
+        var awaitsControllers = false
         var controllers = "To add a controller:\n\n  \(existing.command("invite --controller"))"
         if report.summary.running == true, let invitation = try await inviteControllers(existing) {
             let command = Invite.joinCommand(invitation)
@@ -75,9 +76,11 @@ struct Init: MachineCommand {
             report.summary.command = command
             let hasExisted: Bool = invitation.existed ?? false
             if !hasExisted { report.summary.changed = true }
+            awaitsControllers = !hasExisted
             let period: String = hasExisted ? "before \(invitation.invitation.expires)" : "within an hour"
             controllers = "To add up to two controllers \(period), run this on each. Keep it secret.\n\n  \(command)"
         }
+        _ = await report.describe(nodes, awaitsControllers: awaitsControllers)
         if report.summary.running == true { report.summary.advice = try await status(of: existing)?.engineWarning }
         if !self.addresses.isEmpty { report.warn(about: addresses) }
         try report.finish([state, controllers, "To add a worker:\n\n  \(existing.command("invite NAME"))"])

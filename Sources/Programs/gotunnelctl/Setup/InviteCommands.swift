@@ -1,5 +1,7 @@
+import AdminClient
 import AdminModel
 import ArgumentParser
+import Enrolment
 import Settings
 import Support
 
@@ -98,8 +100,19 @@ struct Invite: AsyncParsableCommand {
             return
         }
         if let address = summary.dial { Console.remark("The controllers dial \(address). Open that TCP port to them.") }
+        Console.warn(await doubtAboutNode(invitedBy: result))
         Console.remark("This admits \(terms). Keep it secret, and run it there as root:")
         Console.write(command + "\n")
+    }
+
+    /// Returns a warning if the invitation would give a new address to a Node that may need none.
+    private func doubtAboutNode(invitedBy result: InviteResult) async -> String? {
+        guard !controller, !replace, nodeIp == nil, dial == nil, let name = name.flatMap({ Names.processName($0) }),
+            let invitation = try? Invitation(parsing: result.string), invitation.hasNodeNetwork,
+            let address = await connection.client.machines(matching: "name=\(name)").first(where: \.isUnjoinedNode)?.nodeAddress
+        else { return nil }
+        return "\(name) is already a Node, and this invitation changes its InternalIP. If it is in the controllers' network, "
+            + "let it keep \(address): run gotunnelctl invite \(name) --node-ip \(address)"
     }
 
     /// A number needs its unit here, because seconds, minutes and hours are all plausible.

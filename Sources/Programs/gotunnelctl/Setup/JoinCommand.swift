@@ -50,9 +50,21 @@ struct Join: MachineCommand {
         guard let timeout = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
             throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
         }
+        if let failure = Self.failure(ofInvitationIn: ["join", string ?? ""]) { throw failure }
         let input: [UInt8] = readInput()
         if input.allSatisfy({ " \t\r\n".utf8.contains($0) }), try await repeatEarlierJoin() { return }
         try await join(with: Self.parse(input), timeout: timeout)
+    }
+
+    /// Returns advice if the shell has split an invitation. It repeats no argument, because each may be a part of the secret.
+    static func failure(ofInvitationIn arguments: [String]) -> Failure? {
+        let isBroken: Bool = arguments.contains {
+            $0.contains(PastedInvitation.prefix) && (try? Self.parse(Array($0.utf8))) == nil
+        }
+        guard arguments.first == "join", isBroken else { return nil }
+        return Failure(
+            "the invitation is truncated or damaged: copy it again in full, or, if it has a line break or a space, "
+                + "run gotunnelctl join alone and paste it", exitCode: 64)
     }
 
     private func join(with invitation: Invitation, timeout: Duration) async throws {
@@ -62,7 +74,14 @@ struct Join: MachineCommand {
             origin: SetupRecord.Origin(cluster: invitation.cluster, invitationText: invitation.text), newToken: Token.newText(),
             addresses: invitation.addresses.map(\.text), isEnrolled: await isEnrolled(existing, despite: invitation))
         try request.chooseListenAddress(requested: addresses.listen, for: invitation)
+        if existing.role == .server, existing.record == nil, addresses.advertise.isEmpty {
+            throw SetupError(
+                .usage,
+                "the invitation is for a controller, which needs --advertise ADDRESS, where workers reach it; "
+                    + "for a worker, get one with gotunnelctl invite \(request.name)")
+        }
         let setup: JoinSetup = try self.setup(of: existing)
+        defer { setup.report.showHeldSteps() }
         if let (record, secret) = request.completed {
             try await setup.repeat(record, secret: secret, listen: request.listen)
             return
@@ -148,7 +167,7 @@ struct Join: MachineCommand {
         JoinSetup(
             existing: existing, role: existing.role == .server ? .controller(try addresses.addresses(for: existing)) : .worker,
             modes: try networks.request(), startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
-            exposures: try exposures.requests(for: existing), report: SetupReport(options))
+            exposures: try exposures.requests(for: existing), report: SetupReport(options, putsResultFirst: true))
     }
 
     private func readInput() -> [UInt8] {

@@ -44,6 +44,7 @@ struct JoinSetup {
     }
 
     func `repeat`(_ earlier: SetupRecord, secret: String, listen: HostPort?) async throws {
+        defer { report.showHeldSteps() }
         let joined = Joined(
             existing, repeating: earlier, secret: secret, listen: listen, mode: try await modes.resolve(for: existing))
         try await install(joined, with: kubernetesSteps(joined.record, kubeconfig: .absent))
@@ -62,7 +63,8 @@ struct JoinSetup {
             func send(by client: EnrolmentClient) async throws -> (JoinAnswer, ProxyURL?) {
                 let answer: JoinAnswer = try await client.join(
                     invitation, name: request.name, credential: token, keeping: current, as: applicant, further: further)
-                return (answer, client.usedProxy)
+                // Only a proxy that no option has named is inherited.
+                return (answer, proxy == nil ? client.usedProxy : nil)
             }
             do {
                 return try await send(by: client)

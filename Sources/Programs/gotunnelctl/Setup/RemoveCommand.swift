@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import AdminModel
 import ArgumentParser
@@ -26,7 +27,7 @@ struct RemoveCommand: MachineCommand {
 
     func run() async throws {
         let admin: AdminClient = connection.client
-        var result: RemovalResult = try await admin.remove(RemovalRequest(name: name, role: role, dryRun: true))
+        var result: RemovalResult = try await preview(admin)
         let machine: String = "\(result.role.rawValue) \(result.name)"
         if result.changed { Console.remark(Self.list("Removing the \(machine):", result.effects)) }
         var outcome: String = "Dry run: nothing was changed."
@@ -45,6 +46,21 @@ struct RemoveCommand: MachineCommand {
             return
         }
         Console.write(Self.list("\(outcome) Left for you:", result.remaining) + "\n")
+    }
+
+    /// An address is answered with its machine's name. It is not accepted, because a repeated command could hit its next owner.
+    private func preview(_ admin: AdminClient) async throws -> RemovalResult {
+        do {
+            return try await admin.remove(RemovalRequest(name: name, role: role, dryRun: true))
+        } catch let error as AdminClientError where error.status == 404 {
+            guard let address = IPAddress(name),
+                let owner = await admin.machines(matching: "node_address=\(address)").first(where: { $0.role != .other })
+            else { throw error }
+            let ownerName: String = PrintableText.clean(owner.name)
+            throw Failure(
+                "remove takes a name, and \(address) is the address of \(ownerName); run gotunnelctl remove \(ownerName)",
+                exitCode: error.exitCode)
+        }
     }
 
     private static func list(_ heading: String, _ lines: [String]) -> String {

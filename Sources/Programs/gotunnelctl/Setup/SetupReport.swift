@@ -41,9 +41,13 @@ final class SetupReport: SetupConsole {
     /// Whether the cursor is at the end of a line that announces a step.
     private var isAnnouncing = false
     private var shownWarnings: Set<String> = []
+    /// Whether a step's line waits for the end, so that a person sees the result first. A pipe gets each line at once.
+    private let holdsSteps: Bool
+    private var heldSteps: [(line: String, isSkipped: Bool)] = []
 
-    init(_ options: SetupOptions) {
+    init(_ options: SetupOptions, putsResultFirst: Bool = false) {
         self.options = options
+        holdsSteps = putsResultFirst && Console.isTerminal && !options.report.dryRun
         summary = Summary(dryRun: options.report.dryRun)
     }
 
@@ -78,8 +82,10 @@ final class SetupReport: SetupConsole {
     }
 
     /// Notes the machine's node address and its side effects. Returns what the operator should do next.
-    func describe(_ nodes: NodeNetworkSteps) async -> [String]? {
-        guard summary.running == true, let report = await nodes.report(name: summary.name ?? "NAME") else { return nil }
+    func describe(_ nodes: NodeNetworkSteps, awaitsControllers: Bool = false) async -> [String]? {
+        guard summary.running == true,
+            let report = await nodes.report(name: summary.name ?? "NAME", awaitsControllers: awaitsControllers)
+        else { return nil }
         summary.nodeAddress = "\(report.address)"
         warn(report.warnings)
         return report.paragraphs
@@ -94,8 +100,18 @@ final class SetupReport: SetupConsole {
         let text =
             options.report.dryRun
             ? "Dry run: nothing was changed." : (paragraphs + [summary.advice].compactMap(\.self)).joined(separator: "\n\n")
-        Console.write((summary.steps.isEmpty ? "" : "\n") + text + "\n")
+        Console.write((summary.steps.isEmpty || holdsSteps ? "" : "\n") + text + "\n")
+        // After a success, only what was left out is news.
+        heldSteps.removeAll { !$0.isSkipped }
+        if !heldSteps.isEmpty { Console.write("\n") }
+        showHeldSteps()
         showRemainingWarnings()
+    }
+
+    /// Call this when the command fails, so that the operator sees how far it has come.
+    func showHeldSteps() {
+        for step in heldSteps { Console.write(step.line) }
+        heldSteps = []
     }
 
     func showRemainingWarnings() {
@@ -122,7 +138,9 @@ final class SetupReport: SetupConsole {
         if outcome == .done { summary.changed = true }
         summary.steps.append(Summary.Step(step: step, result: result, reason: reason))
         eraseAnnouncement()
-        if !options.report.json { Console.write(Self.line(result, step) + (reason.map { ": \($0)" } ?? "") + "\n") }
+        guard !options.report.json else { return }
+        let line: String = Self.line(result, step) + (reason.map { ": \($0)" } ?? "") + "\n"
+        if holdsSteps { heldSteps.append((line, isSkipped: reason != nil)) } else { Console.write(line) }
     }
 
     func show(_ details: String) { Console.remark(details) }

@@ -124,12 +124,12 @@ enum EgressSteps {
     static func sideEffects(ofNamesIn manifest: ApiserverManifest) -> [String] {
         guard let running = ApiserverFlags(manifest.command), !running.dialsKubeletsByName else { return [] }
         let nodeProxy = """
-            The apiserver will ask for kubelets by host name. /api/v1/nodes/NAME/proxy, which Prometheus' kubelet and
-            cAdvisor jobs may use, then works only for Nodes whose name resolves on the controllers to an address that is not
+            The apiserver will ask for kubelets by host name. /api/v1/nodes/NAME/proxy, which Prometheus' kubelet and \
+            cAdvisor jobs may use, then works only for Nodes whose name resolves on the controllers to an address that is not \
             loopback. Add the names to DNS or /etc/hosts.
             """
         let proxy = """
-            This apiserver has HTTPS_PROXY. Address ranges in NO_PROXY do not match host names, so it will send its requests
+            This apiserver has HTTPS_PROXY. Address ranges in NO_PROXY do not match host names, so it will send its requests \
             for kubelets to the proxy. Unless NO_PROXY covers every Node's name, answer no and add the names or their domain.
             """
         return [nodeProxy] + (manifest.proxy != nil ? [proxy] : [])

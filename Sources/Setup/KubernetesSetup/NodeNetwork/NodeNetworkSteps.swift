@@ -168,10 +168,13 @@ package struct NodeNetworkSteps: Sendable {
     }
 
     /// Nil unless the daemon has a node address.
-    package func report(name: String) async -> Report? {
+    /// - Parameter awaitsControllers: whether the other controllers are only now being invited, so that their absence is no news.
+    package func report(name: String, awaitsControllers: Bool) async -> Report? {
         guard let routes = try? await self.routes(), case .up(let address) = routes.state else { return nil }
+        let expected: [String] = awaitsControllers ? routes.absentControllers : []
+        let sideEffects: [String] = routes.sideEffects.filter { !expected.contains($0) }
         var report = Report(
-            address: address.ipv4, paragraphs: [], warnings: routes.sideEffects.map { PrintableText.clean($0, limit: 400) })
+            address: address.ipv4, paragraphs: [], warnings: sideEffects.map { PrintableText.clean($0, limit: 400) })
         if self.nodeIP != nil { report.paragraphs = ["It reaches the workers from \(address). Its kubelet was not changed."] }
         guard let kubelet else { return report }
         // The daemon has just answered. If it no longer does, the advice is only more general.

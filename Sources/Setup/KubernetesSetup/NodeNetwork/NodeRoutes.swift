@@ -63,8 +63,14 @@ struct NodeRoutes {
 
     /// What the device hides on this machine, and what it cannot reach.
     var sideEffects: [String] {
-        self.rows.filter { $0.via == .local || $0.via == nil || $0.via == .tunnel && $0.state == .ok }
-            .compactMap { row in row.reason.map { "\(row.destination): \($0)" } }
+        Self.reasons(of: self.rows.filter { $0.via == .local || $0.via == nil || $0.via == .tunnel && $0.state == .ok })
+    }
+
+    /// On a server: the side effects that only say that a control plane Node runs no server.
+    var absentControllers: [String] { Self.reasons(of: self.rows.filter { $0.via == nil && $0.state == .ok }) }
+
+    private static func reasons(of rows: [RouteRow]) -> [String] {
+        rows.compactMap { row in row.reason.map { "\(row.destination): \($0)" } }
     }
 
     /// On a server: the tunnelled Nodes that the apiserver reaches only through the egress selector. One that is offline and has

@@ -12,6 +12,13 @@ package struct SettingsInEffect {
         case keeps
     }
 
+    /// It continues the section `kubernetes`, which only a cluster with the node network has from `init`.
+    private static let nodeNetworkExample: String = """
+          # allow_ports: [5432]
+          # lan_hosts: [{address: 10.0.0.50, ports: [2049]}]
+
+        """
+
     private let stored: SettingsDocument
     private let defaults: [InitDefault]
 
@@ -28,7 +35,10 @@ package struct SettingsInEffect {
     /// Returns what would be in effect with this text.
     package func showing(_ text: String) -> String {
         guard !self.defaults.isEmpty else { return text }
-        return self.defaults.reduce(text.isEmpty ? SettingsDocument.example : text) { SettingsEdit.stating($1, is: true, in: $0) }
+        let stated: String = self.defaults.reduce(text.isEmpty ? SettingsDocument.example : text) {
+            SettingsEdit.stating($1, is: true, in: $0)
+        }
+        return text.isEmpty ? stated + Self.nodeNetworkExample : stated
     }
 
     /// Returns the text to store, so that a key which it omits never turns on, and a note for each such key that is kept.
