@@ -46,7 +46,7 @@ def prepared(lab):
     # It has a port that a spec's host-network pod needs.
     kubectl("delete", "pod", "--ignore-not-found", Probe("w2", host_network=True).name)
     kubectl("patch", "node", "c2", "-p", '{"spec": {"taints": []}}')
-    assert "allow_ports" not in tunnel.control("c1", "settings", "show").output()
+    assert "allow_ports" not in tunnel.control("c1", "settings", "show", "--json").output()
     wait_for("w1 and w3 have a direct link", lambda: tunnel.has_direct_link("w1", "w3"))
     assert not tunnel.has_direct_link("w1", "w2")
 
