@@ -65,7 +65,7 @@ final class ServerLoop {
         self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
         self.ports = LoopPorts(
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
-            isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
+            callers: shared.callers, isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         weak var packets: PacketSwitch?
         self.sessions = SessionTable(
             instance: shared.instance, admission: shared.admission,

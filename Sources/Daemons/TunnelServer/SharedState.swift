@@ -30,6 +30,7 @@ final class SharedState: Sendable {
     let inherited: InheritedState?
     let logger: Logger
     let refusals: RefusalLog
+    let callers: CallerLog
     let admission = Admission()
     let split = Live(SplitVerdict())
     let enrolment: RecordStore
@@ -71,6 +72,7 @@ final class SharedState: Sendable {
         self.inherited = inherited
         self.logger = logger
         self.refusals = RefusalLog(logger: logger)
+        self.callers = CallerLog(logger: logger)
     }
 
     var name: ServerName { self.directory.name }

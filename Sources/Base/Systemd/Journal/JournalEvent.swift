@@ -21,6 +21,7 @@
 /// | `watchdog-triggered` | `89fc8e14394defe46d76a69f6b3ed6c7` | An event loop or the control plane is stuck: systemd was asked to kill the process. |
 /// | `handoff-done` | `e711e02bff4c48c5774dff95daa5424e` | A new process has taken over the streams of the old one. |
 /// | `handoff-failed` | `56cbcec02a2b5792d4213bd93c1021f6` | The new process could not take over some or all streams; they were reset. |
+/// | `port-called` | `b3d1c7a04e9f4625a8c05d7e1f62934b` | A caller from the network has connected to a mapped port. |
 package enum JournalEvent: String, CaseIterable, Sendable {
     case leaderChanged = "leader-changed"
     case peerDead = "peer-dead"
@@ -38,6 +39,7 @@ package enum JournalEvent: String, CaseIterable, Sendable {
     case watchdogTriggered = "watchdog-triggered"
     case handoffDone = "handoff-done"
     case handoffFailed = "handoff-failed"
+    case portCalled = "port-called"
 
     /// The `MESSAGE_ID` of systemd.journal-fields(7): 128 random bits in hexadecimal.
     package var id: String {
@@ -58,6 +60,7 @@ package enum JournalEvent: String, CaseIterable, Sendable {
         case .watchdogTriggered: "89fc8e14394defe46d76a69f6b3ed6c7"
         case .handoffDone: "e711e02bff4c48c5774dff95daa5424e"
         case .handoffFailed: "56cbcec02a2b5792d4213bd93c1021f6"
+        case .portCalled: "b3d1c7a04e9f4625a8c05d7e1f62934b"
         }
     }
 }

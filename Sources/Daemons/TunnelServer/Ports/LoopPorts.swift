@@ -35,6 +35,7 @@ final class LoopPorts {
     private let inherited: InheritedSockets?
     private let environment: TransportEnvironment
     private let logger: Logger
+    private let callers: CallerLog
     /// Whether this loop is a client's home.
     private let isHome: (_ client: String) -> Bool
     /// The exposures of this loop's clients that have a port, or ask for it.
@@ -51,13 +52,14 @@ final class LoopPorts {
 
     init(
         rules: Live<ServerRules>, directory: ClusterDirectory, inherited: InheritedSockets?, environment: TransportEnvironment,
-        logger: Logger, isHome: @escaping (_ client: String) -> Bool
+        logger: Logger, callers: CallerLog, isHome: @escaping (_ client: String) -> Bool
     ) {
         self.rules = rules
         self.directory = directory
         self.inherited = inherited
         self.environment = environment
         self.logger = logger
+        self.callers = callers
         self.isHome = isHome
     }
 
@@ -182,6 +184,7 @@ final class LoopPorts {
                 end.abandon()
                 return self.onForbiddenSource(wanted.holder, source)
             }
+            self.callers.note(source, at: port, of: wanted.holder)
             self.onAccept(wanted.holder, end, source)
         } completion: { result in
             switch result {
