@@ -232,6 +232,7 @@ package struct AdminClient: Sendable {
         let host = socket.percentEncoded
         var request = HTTPClientRequest(url: "http+unix://\(host)\(path)")
         request.method = method
+        if method == .POST { request.headers.add(name: AdminAudit.userHeader, value: "\(CallingUser.id)") }
         if let body {
             request.headers.add(name: "content-type", value: "application/json")
             request.body = .bytes(ByteBuffer(bytes: body))

@@ -16,6 +16,7 @@ struct AdminRoutes {
     let registry: MetricsRegistry
     let events: RecentEvents
     let limits: AdminLimits
+    let audit: AuditLog
     /// False on TCP, where every POST is refused.
     let allowsActions: Bool
     /// Nil on a Unix socket, which no browser reaches.
@@ -88,7 +89,7 @@ struct AdminRoutes {
             return try await withDeadline(limit) { try await source.release(port: port) }
         }
         // No timeout here: the daemon bounds the attempt.
-        post("/v1/open-test", router) { request, _ in
+        post("/v1/open-test", router, changesNothing: true) { request, _ in
             guard let target = try await body(OpenTestRequest.self, of: request)?.target else {
                 throw AdminError(400, "missing target: expected a body of the form {\"target\": \"HOST:PORT\"}")
             }
@@ -103,7 +104,7 @@ struct AdminRoutes {
     /// No timeout here: the daemon bounds the attempts.
     private func addReach(to router: Router<Context>) {
         let source = source
-        post("/v1/connect", router) { request, _ in
+        post("/v1/connect", router, changesNothing: true) { request, _ in
             guard var wanted = try await body(ConnectionRequest.self, of: request), let socket = CallerSocket.current else {
                 throw AdminError(400, "missing body: expected {\"worker\": \"NAME\", \"exposure\": \"NAME\"}")
             }
@@ -114,7 +115,7 @@ struct AdminRoutes {
             try await socket.pass(descriptor)
             return ActionResult("connected to \(wanted.exposure) of \(wanted.worker)")
         }
-        post("/v1/spare", router) { request, _ in
+        post("/v1/spare", router, changesNothing: true) { request, _ in
             guard let wanted = try await body(DialledConnectionRequest.self, of: request), let socket = CallerSocket.current
             else {
                 throw AdminError(400, "missing body: expected {\"key\": [BYTES]}")
@@ -130,7 +131,7 @@ struct AdminRoutes {
             }
             return try await source.announce(wanted)
         }
-        post("/v1/inquire", router) { request, _ in
+        post("/v1/inquire", router, changesNothing: true) { request, _ in
             guard var wanted = try await body(InquiryRequest.self, of: request) else {
                 throw AdminError(
                     400, "missing body: expected {\"machine\": \"NAME\", \"inquiry\": {\"action\": \"diagnose\", \"probes\": []}}"
@@ -139,7 +140,7 @@ struct AdminRoutes {
             wanted.machine = try Self.nameOrAddress(wanted.machine)
             return try await source.inquire(wanted)
         }
-        post("/v1/ping", router) { request, _ in
+        post("/v1/ping", router, changesNothing: true) { request, _ in
             let worker = try await body(PingRequest.self, of: request)?.worker
             return try await source.ping(worker: try worker.map(Self.nameOrAddress))
         }
@@ -196,7 +197,7 @@ struct AdminRoutes {
             let document = try await document(in: request)
             return try await source.clusterSettings().apply(document)
         }
-        post("/v1/settings/preview", router) { request, _ in
+        post("/v1/settings/preview", router, changesNothing: true) { request, _ in
             let document = try await document(in: request)
             return try await source.clusterSettings().preview(document)
         }
@@ -266,8 +267,9 @@ struct AdminRoutes {
         }
     }
 
+    /// - Parameter changesNothing: keeps the request out of the log, where any other is recorded with its caller.
     private func post(
-        _ path: RouterPath, _ router: Router<Context>,
+        _ path: RouterPath, _ router: Router<Context>, changesNothing: Bool = false,
         _ act: @escaping @Sendable (Request, Context) async throws -> some Encodable & Sendable
     ) {
         let allowed = allowsActions
@@ -275,7 +277,8 @@ struct AdminRoutes {
             guard allowed else {
                 throw AdminError(403, "this address is read-only; use the admin socket for actions, as gotunnelctl does")
             }
-            return try Response.json(try await act(request, context))
+            if changesNothing { return try Response.json(try await act(request, context)) }
+            return try Response.json(try await audit.record(request, to: path.description) { try await act(request, context) })
         }
     }
 
@@ -288,7 +291,9 @@ struct AdminRoutes {
         let bytes = try await collect(source, limit: limit ?? limits.body)
         guard !bytes.isEmpty else { return nil }
         do {
-            return try AdminJSON.decode(type, from: bytes)
+            let body: Body = try AdminJSON.decode(type, from: bytes)
+            if let audited = body as? any AuditedRequest { AdminAudit.current?.note(audited) }
+            return body
         } catch {
             throw AdminError(400, "the body is not the expected JSON object")
         }

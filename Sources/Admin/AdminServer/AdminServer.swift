@@ -34,7 +34,7 @@ package struct AdminServer: Service {
         self.responder = { listener in
             var routes = AdminRoutes(
                 source: source, lifecycle: lifecycle, registry: registry, events: events, limits: limits,
-                allowsActions: listener.allowsActions)
+                audit: AuditLog(logger: logger), allowsActions: listener.allowsActions)
             if !listener.allowsActions {
                 routes.hostCheck = HostCheck(configured: listener.host)
                 routes.passwordCheck = password.map(PasswordCheck.init)

@@ -5,6 +5,7 @@ import Daemon
 import Identity
 import Logging
 import Settings
+import Support
 
 /// The operator's side of the cluster settings.
 struct SettingsAdmin: AdminClusterSettings {
@@ -62,12 +63,27 @@ struct SettingsAdmin: AdminClusterSettings {
         let before = self.store.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}
         self.logger.notice("cluster settings were changed", metadata: ["revision": "\(upload.revision)"])
+        AdminAudit.current?.note("revision", "\(upload.revision)")
+        AdminAudit.current?.note("change", Self.change(from: StoredSettings(in: before)?.text ?? "", to: document.text))
         let confirmation = await Confirmation.collect(from: self.cluster)
         // If this fails, the next change deletes them.
         while let isDone = try? await self.writer.commit({ $0.deleteSettingsChunks(of: before) }), !isDone {}
         return ActionResult(
             messages: ["the settings are stored as revision \(upload.revision)"]
                 + confirmation.messages(consequence: "does not apply them") + self.overlaps(with: settings))
+    }
+
+    /// The difference for the log: as many lines as its field holds, and the number of the others.
+    static func change(from old: String, to new: String) -> String {
+        guard let old = ConfigOutline(old), let new = ConfigOutline(new) else { return "unknown" }
+        let lines: [String] = new.difference(from: old).map { PrintableText.clean($0, limit: 400) }
+        var room: Int = 900
+        let fitting: [String] = lines.prefix { line in
+            room -= line.utf8.count + 2
+            return room >= 0
+        }
+        let rest: [String] = fitting.count < lines.count ? ["and \(lines.count - fitting.count) more"] : []
+        return lines.isEmpty ? "none" : (fitting + rest).joined(separator: "; ")
     }
 
     /// Says where this server's own file takes away from the new settings, which would otherwise seem to have no effect.
