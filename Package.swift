@@ -202,7 +202,8 @@ let package = Package(
                 "Support", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
-            "Kubernetes", in: .kubernetes, ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOSSL"]),
+            "Kubernetes", in: .kubernetes,
+            ["Addresses", "Settings", "Support", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL"]),
         library("Netlink", in: .kubernetes, ["Addresses", "CNetlink", "Settings", "Support"]),
         library(
             "NodeNetwork", in: .kubernetes,
@@ -338,7 +339,7 @@ let package = Package(
         tests(
             "KubernetesSetupTests",
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
-        tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings"]),
+        tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings", "AsyncHTTPClient", "NIOCore"]),
         tests("PacketTraceTests", ["Addresses", "Netlink", "PacketTrace"]),
         tests(
             "ProvisioningTests",

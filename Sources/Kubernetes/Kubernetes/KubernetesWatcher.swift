@@ -86,7 +86,7 @@ package final class KubernetesWatcher: Sendable {
                 }
             } catch {
                 guard !Task.isCancelled else { break }
-                let failure = error as? APIError ?? APIError("\(error)")
+                let failure = APIError(describing: error)
                 if failure.status == nil, let client, await self.followsMove(from: client.config.server, group) { continue }
                 // An expired version is routine.
                 if failure.status != 410 {
