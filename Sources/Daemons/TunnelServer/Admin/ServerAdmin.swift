@@ -69,7 +69,8 @@ struct ServerAdmin: AdminSource {
         listing.ownFindings = await self.server.fleet.reporter.report().findings.rows ?? []
         listing.workers = await self.server.fleet.page(ListQuery()).rows
         listing.dialled = Set(listing.workers.map(\.name).filter { self.shared.enrolment.worker($0)?.place.dial != nil })
-        listing.routes = try await self.server.nodeNetwork.rows + self.dialledRoutes()
+        let offline: Set<String> = await self.server.fleet.offlineWorkers()
+        listing.routes = try await self.server.nodeNetwork.rows(offline: offline) + self.dialledRoutes()
         listing.exposures = try await self.exposures()
         let controllers: [String] = [self.shared.name] + listing.status.members + listing.status.peers.map(\.name)
         for name in controllers { listing.controllerAddresses[name] = self.locator.address(ofServer: name)?.description }
@@ -132,9 +133,9 @@ struct ServerAdmin: AdminSource {
         rows += refused.joined()
         rows += self.shared.podInterception?.rows ?? []
         rows += self.shared.routing.pods?.refusedRows ?? []
-        rows += self.server.nodeNetwork.rows
-        // A session that waits for its worker's return keeps its routes, but they carry nothing.
         let offline: Set<String> = await self.server.fleet.offlineWorkers()
+        rows += self.server.nodeNetwork.rows(offline: offline)
+        // A session that waits for its worker's return keeps its routes, but they carry nothing.
         for index in rows.indices where rows[index].state == .ok {
             if let worker = rows[index].client, offline.contains(worker) { rows[index].markOffline(worker) }
         }

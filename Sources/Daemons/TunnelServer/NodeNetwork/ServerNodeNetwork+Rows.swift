@@ -6,7 +6,8 @@ import TunnelWire
 
 extension ServerNodeNetwork {
     /// What `gotunnelctl routes` shows.
-    var rows: [RouteRow] {
+    /// - Parameter offline: the workers without a link. Their sessions may still be waiting for one.
+    func rows(offline: Set<String>) -> [RouteRow] {
         guard let table = self.routing.nodes?.current, var rows = self.nodeDevice?.rows else { return [] }
         // The cluster may grow into the range long after the addresses were assigned.
         if let range = self.settings.current.kubernetes?.nodeCIDR,
@@ -15,7 +16,7 @@ extension ServerNodeNetwork {
             rows[index].reason = Self.overlap(of: range, withClusterOf: self.routing.watcher).map { "node_cidr \($0)" }
         }
         let reported = self.routing.watcher?.withView { $0.nodes.objects.compactMapValues(\.internalIPv4) } ?? [:]
-        let linked: Set<String> = self.directory.clientNames
+        let linked: Set<String> = self.directory.clientNames.subtracting(offline)
         return rows
             + table.owners.sorted { $0.key < $1.key }.compactMap { number, owner in
                 var row = RouteRow(destination: "\(number)", kind: .nodeNetwork)
