@@ -39,6 +39,9 @@ import Testing
         #expect(listing.rows[1].findings.map(\.text) == ["broken", "tcp/22: refused"])
         #expect(listing.rows[2].findings.map(\.text) == ["last seen 30s ago"])
         #expect(listing.rows.map(\.path) == ["this machine", "linked to c2", nil])
+        listing.others = [.init(name: "revoked", address: "198.19.0.9"), .init(name: "sound", address: "10.0.0.9")]
+        listing.routes.append(RouteRow(destination: "198.19.0.9", kind: .nodeNetwork, reason: "no worker has the address"))
+        #expect(ListQuery(filter: "broken_route=true").page(of: listing.rows).rows.map(\.name) == ["w1", "revoked"])
     }
 
     @Test func aWorkerThatReturnsAtOnceIsNoEvent() {

@@ -43,6 +43,8 @@ package struct NodeRow: Codable, Sendable, Equatable {
     package var lastSeen: Timestamp?
     /// The worst comes first.
     package var findings: [ReportedFinding] = []
+    /// Whether its first finding is about a route to it. This serves the filter, and is not in the JSON.
+    package var hasBrokenRoute: Bool = false
 
     private enum CodingKeys: String, CodingKey {
         case name, role, state, vote, nodeAddress, path, version, build, addr, rttSeconds, controllers, lastSeen, findings
@@ -68,6 +70,7 @@ extension NodeRow: Filterable {
         case "role": role.rawValue
         case "state": state.rawValue
         case "findings": "\(!findings.isEmpty)"
+        case "broken_route": "\(hasBrokenRoute)"
         default: nil
         }
     }

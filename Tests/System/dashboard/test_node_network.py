@@ -39,6 +39,23 @@ def test_a_slow_path_and_a_workers_finding(programs, world):
         page.assert_clean_console()
 
 
+def test_the_overview_has_what_nodes_finds(programs, world):
+    set_up(world)
+    join(world)
+    world.put_node("w1", "192.168.1.11")
+    world.put_node("gone", "198.19.0.99")
+    with start_browser() as browser:
+        page = Page(browser, world.children)
+        page.emulate(DESKTOP, "light")
+        browser.get(start_dashboard(programs, world.children, world["c1"].admin.path))
+        page.wait_for_text("#attention", "w1: its Node has the InternalIP 192.168.1.11")
+        page.wait_for_text("#attention", "gone: no worker has the address")
+        page.capture("broken-routes")
+        page.activate("w1")
+        page.wait_for_text("#worker td", "its Node has the InternalIP")
+        page.assert_clean_console()
+
+
 def wait_for_the_commands_routes(page, world, name):
     def comparable(cells):
         # The command writes its titles in capitals, and the page omits a Reason column that is empty.

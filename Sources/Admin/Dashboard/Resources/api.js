@@ -31,6 +31,7 @@
  * @typedef {{name: string, state: string, enrolled: boolean, last_seen: ?string, version: ?string, addr: ?string,
  *   bytes_in: number, bytes_out: number, links: WorkerLink[], node?: {addresses: string[], pod_cidrs: string[]},
  *   node_address?: string, build?: string, findings?: Finding[]}} Worker
+ * @typedef {{name: string, role: string, state: string, findings: Finding[]}} Machine
  * @typedef {{client: string, name: string, port: ?number, bind?: string, protocol?: string, healthy: boolean,
  *   servers: string[], reason?: string}} Exposure
  * @typedef {{destination: string, kind: string, via: ?string, state: string, reason?: string, address?: string,

@@ -10,12 +10,16 @@ import { describeFinding, lastSeen, link, worker } from "./lists.js";
  * @typedef {import("./api.js").ServerStatus} ServerStatus
  * @typedef {{tone: string, title: string, detail: import("./dom.js").Content[]}} Item
  * @typedef {{offline: import("./api.js").Page<import("./api.js").Worker>,
+ *   broken: import("./api.js").Page<import("./api.js").Machine>,
  *   reporting: import("./api.js").Page<import("./api.js").Worker>,
  *   unhealthy: import("./api.js").Page<import("./api.js").Exposure>,
  *   slow: import("./api.js").Page<import("./api.js").CheckedPath>}} FleetProblems
  */
 
-const filters = { offline: "state=offline", reporting: "findings=true", unhealthy: "healthy=false", slow: "limited=true" };
+const filters = {
+  offline: "state=offline", broken: "broken_route=true", reporting: "findings=true", unhealthy: "healthy=false",
+  slow: "limited=true",
+};
 /** How many rows of a list are named. */
 const limit = 3;
 
@@ -29,9 +33,10 @@ export async function loadFleetProblems(status) {
   const none = { rows: [], total: 0 };
   return {
     offline: kind === "server" ? await getList("workers", { filter: filters.offline, offset: 0, limit }) : none,
+    // gotunnelctl may serve this page for a daemon that is too old to have this list, or that of the paths.
+    broken: kind === "server" ? await getList("nodes", { filter: filters.broken, offset: 0, limit }).catch(() => none) : none,
     reporting: kind === "server" ? await getList("workers", { filter: filters.reporting, offset: 0, limit }) : none,
     unhealthy: await getList("exposures", { filter: filters.unhealthy, offset: 0, limit }),
-    // gotunnelctl may serve this page for a daemon that is too old to have the list.
     slow: await getPaths(status, { filter: filters.slow, offset: 0, limit: 2 * limit }).catch(() => none),
   };
 }
@@ -50,9 +55,25 @@ export function expectedPeers({ name, peers, voters, servers }) {
   return [...known, ...unseen.map((member) => ({ name: member, ...unknown }))];
 }
 
+/**
+ * The API says `left` of a server that has stopped, which would read as the result of `gotunnelctl leave`.
+ * @param {{state: string}} peer
+ */
+export function peerState(peer) {
+  return peer.state === "left" ? "offline" : peer.state;
+}
+
 /** @param {import("./api.js").Peer} peer */
 export function describePeer(peer) {
-  return peer.state === "left" ? `${peer.name} has stopped` : `${peer.name} is ${peer.state}`;
+  return `${peer.name} is ${peerState(peer)}`;
+}
+
+/**
+ * Whether it is known not to run, and not just late or restarting.
+ * @param {import("./api.js").Peer} peer
+ */
+export function isDown(peer) {
+  return ["dead", "left"].includes(peer.state);
 }
 
 /**
@@ -90,7 +111,8 @@ function serverItems(status) {
   return [
     ...(status.role === "single" || status.leader ? [] : [item("bad", "The cluster has no leader")]),
     ...absent.map((row) => item(
-      row.state === "dead" ? "bad" : "warn", `Controller ${describePeer(row)}`, row.reason || row.addr)),
+      isDown(row) ? "bad" : "warn", `Controller ${describePeer(row)}`,
+      row.reason || (row.state === "left" ? "its server has stopped" : row.addr))),
     ...lost.map((name) => item("warn", `Controller ${name} has lost its vote`, `run gotunnelctl cluster add ${name}`)),
     ...(status.settings_problem ? [item("bad", "The cluster settings do not apply", status.settings_problem)] : []),
     ...differences.map(({ server, keys }) => item("warn", `Controller ${server} has another policy`, keys.join(", "))),
@@ -118,36 +140,46 @@ function clientItems({ links, forwards, problems = [] }) {
  * @param {Status} status
  * @param {FleetProblems} fleetProblems
  */
-function listItems(status, { offline, reporting, unhealthy }) {
+function listItems(status, { offline, broken, reporting, unhealthy }) {
   const workers = offline.rows.map((row) => [worker(status, row.name), muted(row.last_seen ? `: seen ${lastSeen(row)}` : "")]);
   const exposures = unhealthy.rows.map(({ name, client, reason }) => {
     return [`${name} of `, worker(status, client), muted(reason ? `: ${reason}` : "")];
   });
-  const findings = reporting.rows.map(({ name, findings: all = [] }) => {
-    const rest = all.length > 1 ? ` (and ${all.length - 1} more)` : "";
-    return [worker(status, name), muted(": ", ...all.slice(0, 1).map(describeFinding), rest)];
-  });
+  const routes = broken.rows.map((row) => [row.role === "worker" ? worker(status, row.name) : row.name, worst(row.findings)]);
+  const findings = reporting.rows.map((row) => [worker(status, row.name), worst(row.findings || [])]);
   const advice = muted(". If one is gone for good, run gotunnelctl remove NAME");
   return [
-    ...listItem("warn", "worker", ["is offline", "are offline"], filters.offline, offline.total, workers, advice),
-    ...listItem("warn", "worker", ["reports a problem", "report problems"], filters.reporting, reporting.total, findings),
-    ...listItem("bad", "exposure", ["is unhealthy", "are unhealthy"], filters.unhealthy, unhealthy.total, exposures),
+    ...listItem(
+      "bad", "worker", ["is offline", "are offline"], offline.total, workers, link("workers", filters.offline, "List"), advice),
+    ...listItem(
+      "bad", "machine", ["has a broken route", "have broken routes"], broken.total, routes, link("routes", "", "Routes")),
+    ...listItem(
+      "warn", "worker", ["reports a problem", "report problems"], reporting.total, findings,
+      link("workers", filters.reporting, "List")),
+    ...listItem(
+      "warn", "exposure", ["is unhealthy", "are unhealthy"], unhealthy.total, exposures,
+      link("exposures", filters.unhealthy, "List")),
   ];
+}
+
+/** @param {import("./api.js").Finding[]} findings the worst first */
+function worst(findings) {
+  const rest = findings.length > 1 ? ` (and ${findings.length - 1} more)` : "";
+  return muted(": ", ...findings.slice(0, 1).map(describeFinding), rest);
 }
 
 /**
  * @param {string} tone
- * @param {"worker" | "exposure"} noun
+ * @param {string} noun
  * @param {[string, string]} predicate in the singular and the plural
- * @param {string} filter selects them in their list
  * @param {number} total
  * @param {import("./dom.js").Content[][]} named the first of them
- * @param {import("./dom.js").Content} advice
+ * @param {import("./dom.js").Content[]} ending a link to all of them, and any advice
  */
-function listItem(tone, noun, [singular, plural], filter, total, named, advice = "") {
+function listItem(tone, noun, [singular, plural], total, named, ...ending) {
   if (total === 0) return [];
   const title = total === 1 ? `1 ${noun} ${singular}` : `${count(total)} ${noun}s ${plural}`;
   const lines = named.map((parts) => element("div", {}, ...parts));
   const rest = total > named.length ? `and ${count(total - named.length)} more. ` : "";
-  return [item(tone, title, ...lines, muted(rest), link(`${noun}s`, filter, "List"), advice)];
+  return [item(tone, title, ...lines, muted(rest), ...ending)];
 }

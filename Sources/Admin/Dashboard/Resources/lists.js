@@ -42,8 +42,8 @@ export function layOut(list, columns, rows, emptyText) {
 /** @type {Record<string, string>} */
 const tones = {
   alive: "ok", active: "ok", online: "ok", up: "ok", ok: "ok", open: "ok", healthy: "ok", ready: "ok", notice: "first",
-  suspect: "warn", restarting: "warn", unlinked: "warn", waiting: "warn", opening: "warn", offline: "warn", warning: "warn",
-  dead: "bad", down: "bad", refused: "bad", unhealthy: "bad", "not ready": "bad", error: "bad", critical: "bad",
+  suspect: "warn", restarting: "warn", unlinked: "warn", waiting: "warn", opening: "warn", warning: "warn",
+  offline: "bad", dead: "bad", down: "bad", refused: "bad", unhealthy: "bad", "not ready": "bad", error: "bad", critical: "bad",
 };
 
 /** @param {string} word a state of the admin API */
@@ -123,7 +123,8 @@ export const exposures = {
   scope: ({ kind }) => (kind === "server" ? "The exposures of all workers of the cluster." : "The exposures of this worker."),
   columns: (status) => [
     { title: "Exposure", style: "name", isPlain: true, cell: (row) => row.name },
-    healthColumn,
+    // A target that is down is the worker's own affair, and less than a machine that is gone.
+    { ...healthColumn, cell: (row) => (row.healthy ? badge("healthy") : state("unhealthy", "warn")) },
     { title: "Worker", cell: (row) => worker(status, row.client) },
     { title: "Port", cell: mappedPort },
     { title: "Controllers", style: "text", cell: (row) => row.servers.join(", ") },
@@ -248,7 +249,7 @@ export const paths = {
 
 /** @param {import("./api.js").CheckedPath} row */
 function limitedBy({ offline, reason, doubt }) {
-  if (offline) return state(`${offline} is offline`, "warn");
+  if (offline) return state(`${offline} is offline`, "bad");
   if (reason) return state(reason, "warn");
   return doubt ? state(`not known: ${doubt}`, "idle") : muted("nothing");
 }

@@ -1,6 +1,6 @@
 // The first view: what needs attention, the cluster, this process, and what has happened lately.
 
-import { attention, describePeer, expectedPeers } from "./attention.js";
+import { attention, describePeer, expectedPeers, isDown, peerState } from "./attention.js";
 import { element, muted, section, state, table, tile } from "./dom.js";
 import { age, bitRate, bytes, bytesPerKbit, count, roundTrip, withProtocol } from "./format.js";
 import { badge, events, healthColumn, link, paths, reasonColumn, version } from "./lists.js";
@@ -80,9 +80,11 @@ function clusterTiles(status) {
     "div", { class: "tiles" },
     tile("Leader", leader || "none", [`term ${term}, ${engine || "no"} engine`], { tone: leader ? "" : "bad" }),
     quorumTile(status),
-    tile("Controllers", `${total - absent.length} of ${total}`, [absence || "all alive"], { tone: absence && "warn" }),
+    tile("Controllers", `${total - absent.length} of ${total}`, [absence || "all alive"], {
+      tone: absent.some(isDown) ? "bad" : absence && "warn",
+    }),
     tile("Workers", `${count(online)} of ${count(online + offline)}`, [offline ? `${count(offline)} offline` : "none offline"], {
-      tone: offline ? "warn" : "",
+      tone: offline ? "bad" : "",
     }));
 }
 
@@ -116,7 +118,7 @@ function servers(status) {
   };
   return table([
     { title: "Controller", style: "name", isPlain: true, cell: ({ name }) => title(name) },
-    { title: "State", isPlain: true, cell: (row) => badge(row.state) },
+    { title: "State", isPlain: true, cell: (row) => badge(peerState(row)) },
     { title: "Role", isPlain: true, cell: (row) => role(row.name) },
     { title: "Address", isPlain: true, isOptional: true, cell: (row) => row.addr },
     { title: "Round trip", style: "number", cell: (row) => (row.state === "alive" ? roundTrip(row.rtt_seconds) : "") },

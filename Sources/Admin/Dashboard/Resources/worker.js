@@ -19,6 +19,7 @@ export async function workerPage(status, name) {
   const query = { filter: `client=${name}`, offset: 0, limit };
   const row = /** @type {Worker[]} */ ((await getList("workers", query)).rows).find((found) => found.name === name);
   if (!row) return [element("p", { class: "panel empty" }, `No worker is called “${name}”.`)];
+  const found = await findingsOf(row);
   /** @type {(list: import("./lists.js").List<any>, title: string, emptyText: string, filter?: string) => Promise<Node>} */
   const part = async (list, title, emptyText, filter = query.filter) => {
     const { rows, total } = await loadPage(list, status, { ...query, filter });
@@ -28,7 +29,7 @@ export async function workerPage(status, name) {
   };
   return [
     section([`Worker ${name}`, muted(row.enrolled ? "enrolled" : "has a token or certificate from a file")], tiles(row)),
-    ...(row.findings ? [section(["Findings"], findings(row.findings))] : []),
+    ...(found.length > 0 ? [section(["Findings"], findings(found))] : []),
     section(["Links"], links(row)),
     await part(paths, "Paths", "No link has been busy in the last ten minutes.", `from=${name},to=${name}`),
     ...(row.node_address ? [await part(routes, "Routes to other workers", `It reports none to ${status.name}.`)] : []),
@@ -38,12 +39,25 @@ export async function workerPage(status, name) {
   ];
 }
 
+/**
+ * What `gotunnelctl nodes` says of it, which includes what it reports. The tiles tell of one that is offline.
+ * @param {Worker} row
+ * @returns {Promise<import("./api.js").Finding[]>}
+ */
+async function findingsOf({ name, state, findings: reported = [] }) {
+  if (state !== "online") return reported;
+  // gotunnelctl may serve this page for a daemon that is too old to have the list. A controller may have the same name.
+  const { rows } = await getList("nodes", { filter: `name=${name}`, offset: 0, limit: 2 }).catch(() => ({ rows: [] }));
+  const machine = /** @type {import("./api.js").Machine[]} */ (rows).find(({ role }) => role === "worker");
+  return machine ? machine.findings : reported;
+}
+
 /** @param {Worker} row */
 function tiles(row) {
   const isOnline = row.state === "online";
   return element(
     "div", { class: "tiles" },
-    tile("State", row.state, [row.addr ? `${isOnline ? "from" : "was at"} ${row.addr}` : ""], { tone: isOnline ? "" : "warn" }),
+    tile("State", row.state, [row.addr ? `${isOnline ? "from" : "was at"} ${row.addr}` : ""], { tone: isOnline ? "" : "bad" }),
     tile("Last seen", lastSeen(row), [row.last_seen && !isOnline ? clock(row.last_seen) : ""]),
     tile("Transferred", bytes(row.bytes_in + row.bytes_out), [`in ${bytes(row.bytes_in)}, out ${bytes(row.bytes_out)}`]),
     tile("Version", version(row) || "unknown", [row.node ? `Node ${row.node.addresses.join(", ")}` : ""]));
@@ -61,5 +75,5 @@ function links(row) {
 
 /** @param {import("./api.js").Finding[]} rows */
 function findings(rows) {
-  return table([{ title: "What it reports", style: "text", isPlain: true, cell: describeFinding }], rows, "");
+  return table([{ title: "What is wrong", style: "text", isPlain: true, cell: describeFinding }], rows, "");
 }

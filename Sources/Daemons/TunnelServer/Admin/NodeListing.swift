@@ -26,7 +26,9 @@ struct NodeListing {
     var rows: [NodeRow] {
         let controllers: [NodeRow] = [self.own] + self.peers.map(self.row)
         let problems: [String: [ReportedFinding]] = self.problems
-        return controllers.sorted { $0.name < $1.name } + self.workers.map { self.row(of: $0, problems: problems) }
+        let exposures: [String: [ReportedFinding]] = self.unhealthyExposures
+        return controllers.sorted { $0.name < $1.name }
+            + self.workers.map { self.row(of: $0, problems: problems, exposures: exposures[$0.name] ?? []) }
             + self.others.sorted { $0.name < $1.name }.map { Self.row(of: $0, problems: problems) }
     }
 
@@ -89,7 +91,7 @@ struct NodeListing {
 
     // MARK: Workers and other Nodes
 
-    /// What this server has found wrong with other machines, by their name or their address.
+    /// What this server has found wrong with the routes to other machines, by their name or their address.
     private var problems: [String: [ReportedFinding]] {
         var problems: [String: [ReportedFinding]] = [:]
         for route in self.routes {
@@ -97,6 +99,12 @@ struct NodeListing {
             let subject: String? = route.kind == .path ? "cannot \(route.via?.description ?? "dial")" : nil
             problems[route.client ?? route.destination, default: []].append(ReportedFinding(subject: subject, message: reason))
         }
+        return problems
+    }
+
+    /// The keys are the workers' names.
+    private var unhealthyExposures: [String: [ReportedFinding]] {
+        var problems: [String: [ReportedFinding]] = [:]
         for exposure in self.exposures where !exposure.healthy {
             let finding = ReportedFinding(subject: "exposure \(exposure.name)", message: exposure.reason ?? "unhealthy")
             problems[exposure.client, default: []].append(finding)
@@ -104,7 +112,7 @@ struct NodeListing {
         return problems
     }
 
-    private func row(of worker: WorkerRow, problems: [String: [ReportedFinding]]) -> NodeRow {
+    private func row(of worker: WorkerRow, problems: [String: [ReportedFinding]], exposures: [ReportedFinding]) -> NodeRow {
         let linked: [String] = worker.links.filter(\.linked).map(\.server)
         var row = NodeRow(name: worker.name, role: .worker, state: worker.state == .online ? .online : .offline)
         row.nodeAddress = worker.nodeAddress
@@ -122,7 +130,8 @@ struct NodeListing {
         row.rttSeconds = worker.links.first { $0.server == self.status.name }?.rttSeconds
         row.findings = problems[worker.name] ?? []
         row.findings += problems[worker.nodeAddress ?? ""] ?? []
-        row.findings += worker.findings ?? []
+        row.hasBrokenRoute = !row.findings.isEmpty
+        row.findings += exposures + (worker.findings ?? [])
         return row
     }
 
@@ -143,6 +152,7 @@ struct NodeListing {
         row.nodeAddress = node.address
         row.path = "no tunnel"
         row.findings = problems[node.address ?? ""] ?? []
+        row.hasBrokenRoute = !row.findings.isEmpty
         return row
     }
 
