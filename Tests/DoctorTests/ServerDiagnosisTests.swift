@@ -58,6 +58,19 @@ import Testing
         #expect(found.map { $0.line.contains("firewall") } == [false, false, false, false, true])
     }
 
+    @Test func anAddressOfThisMachineIsNamedWithItsInterface() throws {
+        let server: ServerFacts = try self.silent("10.0.0.1:17000", .ownAddress(interface: "kube-ipvs0"))
+        #expect(ServerDiagnosis(servers: [server]).findings.blames(.route, .fault, "own, on the interface kube-ipvs0"))
+    }
+
+    @Test func onlyANameMayHaveAStaleRecord() throws {
+        let name = ServerFacts(
+            target: .init(address: try address("cp.test:1"), kind: .required),
+            endpoints: [.init(address: try address("192.0.2.1:1"), outcome: .connectionRefused)])
+        #expect(ServerDiagnosis(servers: [name]).findings.blames(.port, .fault, "cp.test still leads", "start gotunnel-server"))
+        #expect(try !self.findings(.connectionRefused).blames(.port, .fault, "still leads"))
+    }
+
     @Test func oneMissingRouteIsOneFault() throws {
         let servers = [
             try self.silent("10.0.0.1:17000", .noRoute), try self.silent("10.0.0.2:17000", .noRoute),

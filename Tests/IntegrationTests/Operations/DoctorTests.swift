@@ -203,7 +203,9 @@ extension Integration {
             for host in hosts {
                 let chain = "add table ip f; add chain ip f in { type filter hook input priority 0; }"
                 try run("nft '\(chain); add rule ip f in iifname eth0 meta length > 1442 drop'", on: host)
-                var report = try await DoctorRun(deployment, "worker-1", timeout: 3)
+                // With the longer timeout, the server gives the handshake up first.
+                let timeout: Int = host.address == hosts[0].address ? 6 : 3
+                var report = try await DoctorRun(deployment, "worker-1", timeout: timeout)
                 #expect(report.has("fault mtu", "black hole", "mtu 1420") && report.passes("port"), "\(report)")
                 try run("ip link set eth0 mtu 1420", on: hosts[1])
                 report = try await DoctorRun(deployment, "worker-1")

@@ -31,6 +31,9 @@ FAULTS = {
              "DNAT rule of this machine sends it to 10.42.0.5:8443", [NO_RULES]),
     "path": ("internet", rules("filter hook forward", "drop"), "the cause does not show here", [NO_RULES]),
     "port": ("internet", rules("filter hook forward", "tcp dport 17000 drop"), "firewalls allow TCP port 17000", [NO_RULES]),
+    "inspection": ("internet", rules("filter hook forward", "tcp dport 17000 ip length > 200 reject with tcp reset"),
+                   "cut as soon as TLS begins", [NO_RULES]),
+    "own": ("w1", f"ip address add {C1}/32 dev lo", "own, on the interface lo", [f"ip address delete {C1}/32 dev lo"]),
 }
 """Where, what breaks it, what is said, and the remedy."""
 
@@ -85,7 +88,7 @@ def test_join_and_doctor_name_the_lowest_layer_that_fails(world, layer):
     world.wait_for_links("w1", 0)
     for message in refused.stderr, *expect(world, "w1", text):
         assert text in message
-        assert ("firewall" in message) == (layer == "port")
+        assert ("firewall" in message) == (layer in ("port", "inspection"))
     run(place, *remedy)
     expect(world, "w1")
 

@@ -34,6 +34,13 @@ struct ConnectionDiagnosis {
                 .route, "a DNAT rule of this machine sends it to \(destination), where no gotunnel server answers",
                 remedy: "if that is intended, see whether that machine is up. Otherwise exempt it from that rule; "
                     + "if it is kube-proxy's, give the controller an address or port that no Service has")
+        case .ownAddress(let interface)?:
+            return Self(
+                .route, "that address is this machine's own, on the interface \(interface), and no server answers here",
+                remedy: "if this machine is that controller, start gotunnel-server. Otherwise take the address off \(interface); "
+                    + "if kube-proxy has put it there as a Service's external IP, "
+                    + "give the controller an address that no Service has"
+            )
         case .answersPing?, nil: return Self.ofPort(endpoint, isProxied: isProxied)
         }
     }
@@ -62,6 +69,11 @@ struct ConnectionDiagnosis {
                 remedy:
                     "the cause does not show here: see whether that machine is up, and packets pass in both directions on TCP port \(port)"
             )
+        case .cut:
+            return Self(
+                .port, "accepts a connection, which is cut as soon as TLS begins",
+                remedy: "a firewall on this network or on the way may inspect traffic: ask its administrator to allow TLS to "
+                    + "TCP port \(port). Otherwise the port is another program's, or a front's that reaches no server")
         case .stalled:
             return Self(
                 .port, "accepts connections but does not answer",

@@ -13,7 +13,7 @@ enum PacketSizeSearch {
         let passed = retries.firstIndex { outcome in
             switch outcome {
             case .answered, .unverified, .rejected: true
-            case .failed, .stalled, .connectionRefused, .unreachable: false
+            case .failed, .cut, .stalled, .connectionRefused, .unreachable: false
             }
         }
         guard let passed else { return .init(address: address, outcome: retries.first ?? .stalled) }

@@ -22,6 +22,8 @@ struct ServerDiagnosis {
         var kind: ServerTarget.Kind
         var label: String
         var isProxied: Bool
+        /// The name that has resolved to the address.
+        var name: String?
         /// The address is a name's AAAA record.
         var isIPv6Record: Bool
         /// What it means if this address does not work.
@@ -120,7 +122,8 @@ struct ServerDiagnosis {
                 endpoint: endpoint, kind: server.target.kind,
                 label: "\(server.target.address)" + (isName ? " (\(endpoint.address.host))" : "")
                     + (server.proxy.map { " via \($0)" } ?? ""),
-                isProxied: server.proxy != nil, isIPv6Record: isName && endpoint.address.address?.isIPv6 ?? false,
+                isProxied: server.proxy != nil, name: isName ? "\(server.target.address.host)" : nil,
+                isIPv6Record: isName && endpoint.address.address?.isIPv6 ?? false,
                 severity: isServed && endpoint.outcome.identity == nil ? .warning : server.target.kind.severity)
         }
     }
@@ -170,8 +173,11 @@ struct ServerDiagnosis {
         let hairpin =
             "a NAT may keep a machine from reaching itself; if workers cannot connect either, run gotunnelctl doctor on one"
         let mayBeHairpin: Bool = subject.kind == .advertised && diagnosis.check == .port
+        // A stale record looks like any other address at which no server answers.
+        let record: String? = subject.name.map { "check that \($0) still leads to the controller" }
+        let remedies: [String?] = [diagnosis.check == .port ? record : nil, mayBeHairpin ? hairpin : diagnosis.remedy]
         return subject.finding(
-            diagnosis.check, subject.severity, diagnosis.message, remedy: mayBeHairpin ? hairpin : diagnosis.remedy)
+            diagnosis.check, subject.severity, diagnosis.message, remedy: remedies.compactMap(\.self).joined(separator: "; "))
     }
 
     private func identity(_ subject: Subject, among answering: [Subject]) -> Finding? {

@@ -50,6 +50,8 @@ enum ProbeOutcome: Sendable {
     case rejected(String, isTokenRefused: Bool = false)
     /// It is no gotunnel server, or it closed the connection.
     case failed(String)
+    /// TCP connected, and the connection was closed or reset as soon as TLS began.
+    case cut
     /// TCP connected, and then data stopped arriving.
     case stalled
     case connectionRefused
@@ -76,6 +78,8 @@ struct ServerFacts: Sendable {
         case noRoute
         /// Its own DNAT sends the connection elsewhere.
         case translated(to: HostPort)
+        /// The address is on this interface of this machine.
+        case ownAddress(interface: String)
         /// The path works, so only the port does not.
         case answersPing
     }

@@ -19,7 +19,8 @@ struct EvidenceProbe {
         return outside.contains { own.contains(self.uplink.source(toward: $0)?.ipAddress ?? "") }
     }
 
-    func evidence(for endpoint: ServerFacts.Endpoint) async -> ServerFacts.Evidence? {
+    /// - Parameter isOwn: the address is meant to lead to this machine.
+    func evidence(for endpoint: ServerFacts.Endpoint, isOwn: Bool) async -> ServerFacts.Evidence? {
         guard let address = endpoint.address.address, let first = FirstPacket(to: endpoint.address, by: self.uplink) else {
             return nil
         }
@@ -34,8 +35,19 @@ struct EvidenceProbe {
         // The device has a route of last resort, which gives a packet the node address as its source.
         if let own, !own.contains(source), !source.isLoopback, !source.isAny { return lacksFamily ? .noAddress : .noRoute }
         if let destination, destination != endpoint.address { return .translated(to: destination) }
+        if !isOwn, endpoint.isSilent, !address.isLoopback, let interface = Self.interface(with: address) {
+            return .ownAddress(interface: interface)
+        }
         guard case .unreachable = endpoint.outcome else { return nil }
         let answers: Bool = await PathProbe(timeout: self.timeout).answersEveryEcho(address, by: self.uplink, from: source)
         return answers ? .answersPing : nil
+    }
+
+    /// Without netlink, nothing is said about the addresses.
+    private static func interface(with address: IPAddress) -> String? {
+        guard let index = (try? HostNetworks.readAddresses())?.first(where: { $0.address == address })?.interface else {
+            return nil
+        }
+        return (try? Interface.all())?.first { $0.index == index }?.name
     }
 }

@@ -58,7 +58,7 @@ struct ServerProbe: Sendable {
         if case .rejected = endpoint.outcome { return endpoint }
         guard endpoint.outcome.identity == nil else { return endpoint }
         endpoint.evidence = await EvidenceProbe(uplink: self.link?.uplink ?? Uplink(), timeout: self.timeout).evidence(
-            for: endpoint)
+            for: endpoint, isOwn: kind.isOwn)
         guard endpoint.evidence == .answersPing else { return endpoint }
         // The machine or the path may have come back only since the connection failed.
         let again: ServerFacts.Endpoint = await self.examine(address, as: kind)
@@ -89,6 +89,7 @@ struct ServerProbe: Sendable {
         // The segment size excludes the IP and TCP headers. The server learns it from the SYN, so it limits both directions.
         let headers = if case .address(let ip) = address.host, ip.isIPv6 { 60 } else { 40 }
         link.maxSegment = packetSize.map { $0 - headers }
+        let began: ContinuousClock.Instant = .now
         do {
             let (answer, offset) = try await link.probe(host: "\(address.host)", port: address.port, padding: Self.padding)
             let middle = offset / .seconds(1)
@@ -98,7 +99,7 @@ struct ServerProbe: Sendable {
                     identity: .init(answer.server), certificate: answer.certificate?.description ?? "",
                     clockOffset: middle - margin...middle + margin))
         } catch {
-            guard error.isUnsupported, let hello = error.server else { return ProbeOutcome(error.error) }
+            guard error.isUnsupported, let hello = error.server else { return ProbeOutcome(error.error, after: .now - began) }
             return .unverified(.init(hello), reason: "servers before 0.2.0 answer no probes")
         }
     }
@@ -139,12 +140,19 @@ struct ServerProbe: Sendable {
 }
 
 extension ProbeOutcome {
-    fileprivate init(_ error: HandshakeError) {
+    /// A server closes a connection whose handshake has taken 5 s. This is a little less, because the clocks start apart.
+    private static let serversPatience: Duration = .milliseconds(4_500)
+
+    /// - Parameter elapsed: since the dial began. A stall is the same whichever end gives up first.
+    init(_ error: HandshakeError, after elapsed: Duration = .zero) {
+        let isHungUp: Bool = error.isGreetingCut || error.failure == .disconnected && error.heard == nil
         self =
             switch error.failure {
             case _ where error.isConnectionRefused: .connectionRefused
             case _ where error.isConnectFailure: .unreachable(error.description)
             case .timeout: .stalled
+            case _ where isHungUp && elapsed >= Self.serversPatience: .stalled
+            case _ where error.isGreetingCut: .cut
             case .authentication, .forbidden, .version: .rejected(error.description, isTokenRefused: error.isTokenRefused)
             default: .failed(error.description)
             }

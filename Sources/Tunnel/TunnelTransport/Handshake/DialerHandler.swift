@@ -1,6 +1,7 @@
 import Identity
 import NIOCore
 import NIOTLS
+import TLSAPI
 import TunnelWire
 
 /// An authenticated link, ready to carry a session.
@@ -204,7 +205,9 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             self.fail(context, refusal)
         } else if self.fingerprint == nil {
             let reason = "TLS handshake failed: \(LinkError.text(error)); check the server's address and port"
-            self.fail(context, HandshakeError(.tls, "\(reason); \(HandshakeError.frontHint)"))
+            var failure = HandshakeError(.tls, "\(reason); \(HandshakeError.frontHint)")
+            failure.isGreetingCut = error is IOError || error as? TLSError == .closedDuringHandshake
+            self.fail(context, failure)
         } else {
             self.fail(context, self.disconnected("connection lost during the handshake: \(LinkError.text(error))"))
         }

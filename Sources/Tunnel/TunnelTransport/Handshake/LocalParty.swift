@@ -93,6 +93,8 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     /// No TCP connection was established.
     package var isConnectFailure = false
     package var isConnectionRefused = false
+    /// The connection was closed or reset during the TLS handshake, without an alert.
+    package var isGreetingCut = false
     var isProxyPasswordRefused = false
     /// The server does not know this client's token, or has revoked it.
     package var isTokenRefused = false
