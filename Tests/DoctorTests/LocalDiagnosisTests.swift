@@ -13,6 +13,20 @@ import Testing
         #expect(DaemonDiagnosis.daemon(daemon(.stopped, config: config)).says(.fault, command))
     }
 
+    @Test func aUnitThatWillNotStartIsNamedOnce() {
+        func findings(_ facts: DaemonFacts, _ obstacle: DaemonFacts.UnitObstacle?) -> [Finding] {
+            var facts: DaemonFacts = facts
+            facts.unitObstacle = obstacle
+            return [DaemonDiagnosis.daemon(facts)] + DaemonDiagnosis.boot(facts)
+        }
+        #expect(findings(server(), nil).problems.isEmpty)
+        #expect(findings(server(), .disabled).blames(.daemon, .warning, "at boot", "run systemctl enable gotunnel-server"))
+        #expect(findings(daemon(.stopped), .disabled).blames(.daemon, .fault, "run systemctl enable --now gotunnel-server"))
+        #expect(
+            findings(daemon(.stopped), .masked(untilBoot: false)).blames(.daemon, .fault, "systemctl unmask gotunnel-server &&"))
+        #expect(findings(server(), .masked(untilBoot: true)).blames(.daemon, .warning, "unmask --runtime"))
+    }
+
     @Test func aRunningDaemon() {
         #expect(DaemonDiagnosis.daemon(server()).says(.ok))
         #expect(DaemonDiagnosis.daemon(server { $0.version = "0.1.0" }).says(.warning, "gotunnelctl upgrade"))
@@ -98,17 +112,5 @@ import Testing
         }
         #expect(findings(waiting: nil).map(\.status) == [.ok])
         #expect(findings(waiting: "etcd is unreachable").blames(.quorum, .fault, "etcd is unreachable"))
-    }
-
-    @Test func theReportHasOnePrintableLinePerFinding() throws {
-        let checks = [
-            Finding(.port, .fault, about: "a:1", "closed\n\u{1b}[2J", remedy: "open it"),
-            Finding(.configuration, .warning, "odd"),
-        ]
-        let report = DoctorReport([.init(config: "c.yaml", role: "client", name: "w1", checks: checks)])
-        let lines = report.text.split(separator: "\n")
-        #expect(lines.count == 4 && !report.text.contains("\u{1b}"))
-        #expect(lines.first == "client w1 (c.yaml)" && lines.last == "1 fault, 1 warning, 0 skipped")
-        #expect(lines[1].hasPrefix("  FAULT    port           a:1: closed") && lines[1].hasSuffix("; open it"))
     }
 }

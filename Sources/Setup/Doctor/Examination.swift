@@ -49,6 +49,9 @@ package struct Examination: Sendable {
 
     private func sections() async -> [DoctorReport.Section] {
         let path = self.configuration.path
+        if HostProbe.isClosedToUser(self.configuration) {
+            return [.init(config: path, checks: [DaemonDiagnosis.lackOfPrivilege])]
+        }
         let settings = self.configuration.settings
         let validity = DaemonDiagnosis.configuration(
             problems: self.configuration.problems, notices: self.configuration.notices, isDecoded: settings != nil,
@@ -87,7 +90,7 @@ package struct Examination: Sendable {
         let expiries =
             (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
 
-        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon)]
+        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon)] + DaemonDiagnosis.boot(daemon)
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: settings.limits.clients)
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         var diagnosis: ServerDiagnosis = await ServerDiagnosis(
@@ -158,7 +161,7 @@ package struct Examination: Sendable {
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort)
         node.callBack = credentials.flatMap { CallBackProbe($0.link, among: diagnosis.servers) }
 
-        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)]
+        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)] + DaemonDiagnosis.boot(daemon)
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: nil)
         findings += HostDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())

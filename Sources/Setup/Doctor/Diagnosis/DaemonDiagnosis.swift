@@ -4,6 +4,9 @@ import Support
 
 /// The checks `configuration`, `daemon` and `services`.
 enum DaemonDiagnosis {
+    /// It is a fault, because a run that has checked nothing must not look like a success.
+    static let lackOfPrivilege = Finding(.daemon, .fault, "this user may not examine it", remedy: "run sudo gotunnelctl doctor")
+
     static func configuration(problems: [String], notices: [String], isDecoded: Bool, isRoot: Bool) -> [Finding] {
         let errors = problems.map { problem in
             guard !isRoot, problem.lowercased().contains("permission denied") else {
@@ -24,11 +27,11 @@ enum DaemonDiagnosis {
     static func daemon(
         _ facts: DaemonFacts, isCutOff: Bool = false, version: String = Version.current, build: String? = Version.build
     ) -> Finding {
-        let unit = Self.unit(of: facts.config)
+        let unit = UnitProbe.name(ofUnitReading: facts.config)
         switch facts.state {
         case .stopped:
             let remedy =
-                unit.map { "run systemctl start \($0); if that fails, see journalctl -u \($0)" }
+                unit.map { Self.start($0, despite: facts.unitObstacle) }
                 ?? "run gotunnel-\(facts.role.rawValue) --config \(facts.config)"
             return Finding(.daemon, .fault, "not running: nothing listens on \(facts.socket)", remedy: remedy)
         case .forbidden(let reason): return Finding(.daemon, .skipped, reason)
@@ -60,10 +63,27 @@ enum DaemonDiagnosis {
         return Finding(.daemon, .ok, "ready, version \(running), up \(HumanText.duration(status.process.uptimeSeconds))")
     }
 
-    /// The systemd unit that reads this file.
-    private static func unit(of config: String) -> String? {
-        guard let match = config.wholeMatch(of: /\/etc\/gotunnel\/(?:(server|client)|client-([^\/]+))\.yaml/) else { return nil }
-        return match.2.map { "gotunnel-client@\($0)" } ?? match.1.map { "gotunnel-\($0)" }
+    /// A daemon that is stopped has this in the remedy of its fault.
+    static func boot(_ facts: DaemonFacts) -> [Finding] {
+        guard !facts.isStopped, let obstacle = facts.unitObstacle, let unit = UnitProbe.name(ofUnitReading: facts.config) else {
+            return []
+        }
+        let message: String =
+            switch obstacle {
+            case .disabled: "\(unit) is not enabled, so it will not start at boot"
+            case .masked: "\(unit) is masked, so it will not start again"
+            }
+        return [Finding(.daemon, .warning, message, remedy: "run \(Self.unmasking(unit, obstacle))systemctl enable \(unit)")]
+    }
+
+    private static func start(_ unit: String, despite obstacle: DaemonFacts.UnitObstacle?) -> String {
+        let command: String = obstacle.map { "\(Self.unmasking(unit, $0))systemctl enable --now" } ?? "systemctl start"
+        return "run \(command) \(unit); if that fails, see journalctl -u \(unit)"
+    }
+
+    private static func unmasking(_ unit: String, _ obstacle: DaemonFacts.UnitObstacle) -> String {
+        guard case .masked(let untilBoot) = obstacle else { return "" }
+        return "systemctl unmask \(untilBoot ? "--runtime " : "")\(unit) && "
     }
 
     /// - Parameter failures: why doctor's own connection to a target has failed, by its address.

@@ -11,10 +11,17 @@ struct DaemonFacts: Sendable {
         case unresponsive(String)
     }
 
+    /// What keeps systemd from starting the daemon's unit.
+    enum UnitObstacle: Sendable {
+        case disabled
+        case masked(untilBoot: Bool)
+    }
+
     var role: Role
     var config: String
     var socket: String
     var state: State
+    var unitObstacle: UnitObstacle?
 
     var status: DaemonStatus? { if case .running(let status) = self.state { status } else { nil } }
     var server: ServerStatus? { if case .server(let status)? = self.status { status } else { nil } }

@@ -7,7 +7,17 @@ import Support
 /// Reads the state of the local daemon and of the kernel.
 enum HostProbe {
     static func daemon(_ role: Role, config: String, socket: String, timeout: Duration) async -> DaemonFacts {
-        DaemonFacts(role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout))
+        DaemonFacts(
+            role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout),
+            unitObstacle: await UnitProbe.obstacle(ofUnitReading: config, timeout: timeout))
+    }
+
+    /// Whether this user may not read the file, or not ask its daemon. The checks could then only mislead.
+    static func isClosedToUser(_ configuration: ConfigurationCheck) -> Bool {
+        guard configuration.environment.userID != 0 else { return false }
+        if access(configuration.path, R_OK) != 0, errno == EACCES { return true }
+        let sockets: [String?] = [configuration.settings?.server?.admin.socket, configuration.settings?.client?.admin.socket]
+        return sockets.compactMap(\.self).contains { UnixSocket.probe($0) == .failed(EACCES) }
     }
 
     /// The first ten rows of a server's list that match.
