@@ -43,6 +43,9 @@ struct DoctorCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.")
     var json = false
 
+    @Option(help: ArgumentHelp("Also write what a bug report needs, without secrets.", valueName: "file"), completion: .file())
+    var bundle: String?
+
     func validate() throws {
         _ = try parsedTimeout()
         if machine != nil, nodes { throw ValidationError("give a machine's name or --nodes, not both") }
@@ -84,6 +87,7 @@ struct DoctorCommand: AsyncParsableCommand {
             report = Examination.report(on: error)
         }
         Console.write(json ? try AdminJSON.encode(report) + Array("\n".utf8) : Array(report.text.utf8))
+        if let bundle { try await writeBundle(to: bundle, with: report, timeout: try parsedTimeout()) }
         if report.faults > 0 { throw ExitCode(1) }
     }
 }

@@ -5,9 +5,12 @@ import Support
 /// Only what `ShareableKeys` lists is shown. Comments are left out, and variables are not expanded.
 package struct ConfigOutline: Sendable {
     private struct Line: Hashable {
-        let shown: String
+        let label: String
+        let value: String
         /// Nothing is withheld here, so that a change of a withheld value still counts as a change. It is never printed.
         let exact: Secret
+
+        var shown: String { "\(self.label): \(self.value)" }
     }
 
     package static let withheld: String = "<withheld>"
@@ -19,6 +22,9 @@ package struct ConfigOutline: Sendable {
 
     /// There is one for each value, and one for each item of a list.
     package var lines: [String] { self.entries.map(\.shown) }
+
+    /// These are for a text that is not valid, where any value may be a secret under the wrong key.
+    package var linesWithoutValues: [String] { self.entries.map { "\($0.label): \(Self.withheld)" } }
 
     /// Nil if the text is not YAML.
     package init?(_ text: String) {
@@ -52,7 +58,7 @@ package struct ConfigOutline: Sendable {
 
     private mutating func addLine(_ node: ConfigNode, at path: [String], label: String) {
         let exact = Secret("\(path) \(Self.exactText(of: node))")
-        self.entries.append(Line(shown: "\(label): \(Self.text(of: node, at: path))", exact: exact))
+        self.entries.append(Line(label: label, value: Self.text(of: node, at: path), exact: exact))
     }
 
     private static func name(of key: String, below path: [String]) -> String {
