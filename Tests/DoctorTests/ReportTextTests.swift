@@ -18,6 +18,7 @@ import Testing
               ok       mtu            c:1: fine
               ok       mtu            d:1: fine
 
+            client w1 (c.yaml)
               warning  configuration  odd??
               FAULT    port           a:1, b:1: closed; open it
 

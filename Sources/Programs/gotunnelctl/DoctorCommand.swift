@@ -86,7 +86,7 @@ struct DoctorCommand: AsyncParsableCommand {
         } catch let error as SettingsError {
             report = Examination.report(on: error)
         }
-        Console.write(json ? try AdminJSON.encode(report) + Array("\n".utf8) : Array(report.text.utf8))
+        if json { Console.write(try AdminJSON.encode(report) + Array("\n".utf8)) } else { Console.write(report.text) }
         if let bundle { try await writeBundle(to: bundle, with: report, timeout: try parsedTimeout()) }
         if report.faults > 0 { throw ExitCode(1) }
     }

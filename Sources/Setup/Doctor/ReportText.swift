@@ -21,11 +21,9 @@ struct ReportText {
             let lines: [String] = findings.filter { $0.status == .ok || $0.status == .skipped }.map(Self.line)
             return lines.isEmpty ? nil : [heading] + lines
         }
-        // Below the checks of a single daemon, its heading need not be repeated.
-        let isHeaded: Bool = self.sections.count > 1 || paragraphs.isEmpty
         var headings: [String]?
         for problem in warnings + faults {
-            if problem.headings != headings { paragraphs.append(isHeaded ? [problem.headings.joined(separator: ", ")] : []) }
+            if problem.headings != headings { paragraphs.append([problem.headings.joined(separator: ", ")]) }
             headings = problem.headings
             paragraphs[paragraphs.count - 1].append(Self.line(of: problem.finding))
         }
