@@ -3,7 +3,7 @@
 /// What the user may copy stays on one line, however long: a word, a command within a sentence, and an indented block after an
 /// empty line.
 package struct LineWrapper: Sendable {
-    /// A command begins with one of these, or follows the word `run`.
+    /// A command begins with one of these, unless an article makes it a noun, or follows the word `run`.
     private static let programs: Set<Substring> = [
         "gotunnelctl", "kubectl", "systemctl", "journalctl", "systemd-run", "sudo", "sysctl", "nft", "iptables", "ip6tables",
     ]
@@ -60,7 +60,8 @@ package struct LineWrapper: Sendable {
         var rest: ArraySlice<Substring> = text.split(separator: " ", omittingEmptySubsequences: false)[...]
         var units: [String] = []
         while let word = rest.first {
-            let beginsCommand: Bool = units.last?.lowercased() == "run" || self.programs.contains(word.drop { $0 == "(" })
+            let isProgram: Bool = self.programs.contains(word.drop { $0 == "(" }) && units.last != "the"
+            let beginsCommand: Bool = isProgram || units.last?.lowercased() == "run"
             let count: Int = beginsCommand ? max(1, self.lengthOfCommand(in: rest)) : 1
             units.append(rest.prefix(count).joined(separator: " "))
             rest = rest.dropFirst(count)

@@ -62,7 +62,7 @@ package struct TraceReport: Codable, Sendable, Equatable {
 
     /// What has stopped a packet.
     package struct Obstacle: Codable, Sendable, Hashable {
-        /// A whole clause, such as `the rule "…" in … drops it`.
+        /// A whole clause, such as `the rule "…" in … stops it`.
         package var cause: String
         /// Nil for a rule if no command is safe to suggest.
         package var remedy: String?

@@ -17,7 +17,7 @@ struct ObstacleText {
 
     /// - Parameter rule: as its program lists it; nil for the chain's policy.
     func dropped(
-        by rule: String?, chain: String, table: String, of owner: Owner, verb: String = "drops it"
+        by rule: String?, chain: String, table: String, of owner: Owner, verb: String = "stops it"
     ) -> TraceReport.Obstacle {
         let place: String =
             switch owner {

@@ -77,7 +77,7 @@ package actor Trace {
         case .vanished(let hook): return ObstacleText.vanished(in: hook)
         case .dropped(let rule), .taken(let rule):
             let listing: (text: String?, owner: ObstacleText.Owner) = await RuleListing.describe(rule)
-            let verb: String = fate == .dropped(by: rule) ? "drops it" : "passes it on, and it does not return"
+            let verb: String = fate == .dropped(by: rule) ? "stops it" : "passes it on, and it does not return"
             return text.dropped(by: listing.text, chain: rule.chain.name, table: rule.chain.table, of: listing.owner, verb: verb)
         case .lost(let table, let hook, let packets, let bytes):
             let name = LegacyName(table: table, family: AddressFamily(text.packet.source))

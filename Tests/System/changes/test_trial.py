@@ -51,7 +51,7 @@ def test_a_worker_whose_firewall_is_in_the_way(world, rule, failure):
     kubelet = world["w1"].root / "etc/default/kubelet"
     kubelet.parent.mkdir()
     kubelet.write_text("KUBELET_EXTRA_ARGS=\n")
-    assert_not_ready(world.type("w1", *join, "--expose", 22), failure, "of the nftables table ip other drops it")
+    assert_not_ready(world.type("w1", *join, "--expose", 22), failure, "of the nftables table ip other stops it")
     assert "node-ip" not in kubelet.read_text()
     assert [exposure["name"] for exposure in world["w1"].status()["exposures"]] == ["ssh"]
 

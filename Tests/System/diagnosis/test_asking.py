@@ -7,6 +7,8 @@ import pytest
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import TRANSFER_PORT, count_packets
 
+from support.doctor import sections
+
 from .test_causes import CLOSE_KUBELET, OPEN
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -36,6 +38,20 @@ def test_a_controller_prints_another_machines_diagnosis(site, name):
         problems = site.problems(name)
     expected = "this controller forwards nothing" if name == "c2" else 'the rule "tcp dport 10250 drop" in the chain in'
     assert any(expected in line for line in problems), problems
+
+
+def test_a_kubelet_that_only_the_apiserver_does_not_reach_has_its_worker_asked(site):
+    kubectl = site.world.directory / "kubectl"
+    usual = kubectl.read_text()
+    cases = "*can-i*) echo yes ;;\n*nodes/w2/proxy*) echo 'proxyconnect tcp: connection refused' >&2; exit 1 ;;\nesac"
+    kubectl.write_text(usual.replace("esac", cases))
+    try:
+        own, *asked = sections(site.world["c1"], "--nodes")
+    finally:
+        kubectl.write_text(usual)
+    faults = [(check["subject"], check["message"]) for check in own["checks"] if check["status"] == "fault"]
+    assert faults == [("w2", "answers this machine, but not the apiserver: proxyconnect tcp: connection refused")]
+    assert [section["name"] for section in asked] == ["w2"]
 
 
 def test_a_worker_sends_no_probe_into_its_own_network(site):

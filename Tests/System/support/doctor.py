@@ -5,11 +5,16 @@ import json
 from tunnelkit.commands import attempt
 
 
-def doctor(machine, check, *options, beside=":"):
-    """The lines of one check, or with None of all. `beside` runs first, in its PID namespace."""
+def sections(machine, *options, beside=":"):
+    """One for each daemon in the report. `beside` runs first, in its PID namespace."""
     own_pids = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", f'{beside}; "$@"', "-"]
     command = [machine.programs / "gotunnelctl", "doctor", "--json", "--timeout=2", "--config", machine.configuration]
     result = attempt(*own_pids, *machine.launcher, *command, *options, timeout=120)
+    return json.loads(result.stdout)["daemons"]
+
+
+def doctor(machine, check, *options, beside=":"):
+    """The first daemon's lines of one check, or with None of all."""
     return [
         f"{line['status']} {line.get('subject', '')}: {line['message']}; {line.get('remedy', '')}"
-        for line in json.loads(result.stdout)["daemons"][0]["checks"] if check in (None, line["check"])]
+        for line in sections(machine, *options, beside=beside)[0]["checks"] if check in (None, line["check"])]
