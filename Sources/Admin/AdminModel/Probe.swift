@@ -1,4 +1,4 @@
-/// An attempt to reach an address, whose packets can be told from all others on every machine, also after NAT and inside an overlay.
+/// An attempt to reach an address, whose packets every machine can tell from all others, also after NAT and in an overlay.
 package struct Probe: Codable, Hashable, Sendable {
     package enum Kind: String, Codable, Sendable {
         /// A connection whose initial sequence number is the tag.

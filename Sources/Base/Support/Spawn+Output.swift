@@ -3,7 +3,7 @@ import Glibc
 extension Spawn {
     /// Runs a program and returns its standard output, whatever its exit code. It needs no file system to write to.
     ///
-    /// Nil if it cannot be started. Also nil if it outlasts `timeout`, writes more than `limit` bytes or is cancelled, which kills it.
+    /// Nil if it cannot be started. Also nil after `timeout`, more than `limit` bytes or a cancellation, which kill it.
     package static func output(
         of command: [String], environment: [String: String], limit: Int, timeout: Duration
     ) async -> [UInt8]? {

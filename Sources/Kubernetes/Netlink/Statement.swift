@@ -60,7 +60,7 @@ package enum Statement: Equatable, Sendable {
     case socketMark(UInt32)
     /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
     case boundSocket
-    /// As `transport`, but nft(8) does not take what follows for that protocol's fields. It aborts where it fails to, as for IPIP.
+    /// As `transport`, but nft(8) does not try to name that protocol's fields in what follows. For IPIP it would abort.
     case opaqueTransport(Transport)
     /// The big-endian number at that offset from the transport header is in the range.
     case transportField(offset: Int, length: Int, ClosedRange<UInt32>)

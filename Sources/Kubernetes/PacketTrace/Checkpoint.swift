@@ -2,7 +2,7 @@ import Netlink
 
 /// A base chain of the trace's own, which shows that a packet has come that far.
 ///
-/// Each hook has one at its start and one at its end. Each table of iptables-legacy, whose rules no trace shows, has one on either side.
+/// Each hook has one at either end. So has each table of iptables-legacy, whose rules no trace shows.
 enum Checkpoint: Hashable, Sendable {
     case start(Ruleset.Chain.Hook)
     case before(LegacyTableName, Ruleset.Chain.Hook)

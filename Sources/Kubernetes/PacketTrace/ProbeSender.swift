@@ -58,8 +58,8 @@ package struct ProbeSender: Sendable {
         return outcome
     }
 
-    /// The kernel keeps a sequence number that was set in repair mode, and then connects as usual. Without the privilege it picks its
-    /// own, so that the probe works, but no trace sees it.
+    /// The kernel keeps a sequence number that was set in repair mode, and then connects as usual. Without the privilege it picks
+    /// its own, so that the probe works, but no trace sees it.
     private static func setInitialSequenceNumber(_ number: UInt32, on descriptor: CInt) {
         let steps: [(option: CInt, value: UInt32)] = [
             (TCP_REPAIR, 1), (TCP_REPAIR_QUEUE, Self.sendQueue), (TCP_QUEUE_SEQ, number), (TCP_REPAIR, Self.repairOff),

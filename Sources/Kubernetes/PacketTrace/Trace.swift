@@ -95,7 +95,8 @@ package actor Trace {
         let table: String = name.table.rawValue
         guard suspects.count == 1, let drop = suspects.first else {
             return TraceReport.Obstacle(
-                "it does not come out of the chain \("\(hook)".uppercased()) of the \(program) table \(table), whose counters do not single out a rule",
+                "it does not come out of the chain \("\(hook)".uppercased()) of the \(program) table \(table), "
+                    + "whose counters do not single out a rule",
                 remedy: "see \(program) -t \(table) -vL there")
         }
         var rule: String?

@@ -1,6 +1,6 @@
 import Provisioning
 
-/// Reaches a kubelet as `kubectl logs` does: through this controller's apiserver, with its proxy, its egress selector and its names.
+/// Reaches a kubelet as `kubectl logs` does: through this controller's apiserver, with its proxy and its egress selector.
 package struct KubeletAccess: Sendable {
     private let kubectl: Kubectl
 

@@ -74,7 +74,8 @@ def _nft(chance, place, _, name):
     rule = f'{place.packets.nft} {" ".join(chance.sample(NFT_MATCHES, 2))} {chance.choice(verdicts)} comment "{name}"'
     hook = f'ingress device "{place.device}"' if place.hook == "ingress" else place.hook
     inner, outer = (rule, "jump inner") if chance.random() < 0.5 else ("", rule)
-    chains = f"chain inner {{ {inner}\n}}\nchain outer {{ type filter hook {hook} priority {chance.choice(PRIORITIES)}; {outer}\n}}"
+    base = f"type filter hook {hook} priority {chance.choice(PRIORITIES)}"
+    chains = f"chain inner {{ {inner}\n}}\nchain outer {{ {base}; {outer}\n}}"
     return Rule(place.machine, name, f"nft 'table {family} other {{ {chains}\n}}'", f"nft delete table {family} other")
 
 
@@ -82,7 +83,8 @@ def _iptables(chance, place, program, name):
     table, hook = chance.choice(TABLES[place.hook]), place.hook.upper()
     targets = ["DROP"]
     if table == "filter":
-        targets += ["REJECT", "REJECT --reject-with " + ("tcp-reset" if place.packets.protocol == "tcp" else "icmp-host-prohibited")]
+        answer = "tcp-reset" if place.packets.protocol == "tcp" else "icmp-host-prohibited"
+        targets += ["REJECT", f"REJECT --reject-with {answer}"]
     matches = " ".join(f"'{word}'" for match in chance.sample(IPTABLES_MATCHES, 2) for word in match.split())
     chain = chance.choice((hook, "INNER"))
     command = f"{program} -w -t {table}"

@@ -43,7 +43,8 @@ class Site:
 
     def _start_nodes(self):
         members = [
-            flannel.Member(name, pods, self.device(name), self.world.node(name), self.world.node(name)) for name, pods in PODS.items()]
+            flannel.Member(name, pods, "lan" if name in INTERNAL else "gotunnel0", self.world.node(name), self.world.node(name))
+            for name, pods in PODS.items()]
         endpoints = []
         for member in members:
             name, pod = member.name, f"pod-{member.name}"
@@ -57,11 +58,6 @@ class Site:
                 self.world.put_node(name, member.local)
             endpoints += [{"addresses": [f"{member.pods}.{n}"], "nodeName": name, "conditions": {"ready": True}} for n in (2, 3)]
         self.world.put(kubeapi.SLICES, kubeapi.endpoint_slice("web", ["10.244.0.0"], WEB) | {"endpoints": endpoints})
-
-    @staticmethod
-    def device(name):
-        """The one that has its InternalIP."""
-        return "lan" if name in INTERNAL else "gotunnel0"
 
     def gateway(self, worker):
         return next(row["via"] for row in self.world[worker].routes() if row["destination"].startswith(NAS)).split()[-1]

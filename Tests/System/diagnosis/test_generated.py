@@ -58,12 +58,14 @@ def to_nas(site, worker, _):
     gateway = site.gateway(worker)
     request, reply = Packets("tcp", NAS, NFS), Packets("tcp", NAS, NFS, are_replies=True)
     places = passing(worker, SENT, request) + passing(gateway, FORWARDED, request, "gotunnel0")
-    return Path(worker, NAS, NFS, places + passing(gateway, FORWARDED, reply, "lan") + passing(worker, RECEIVED, reply, "gotunnel0"))
+    places += passing(gateway, FORWARDED, reply, "lan") + passing(worker, RECEIVED, reply, "gotunnel0")
+    return Path(worker, NAS, NFS, places)
 
 
 PATHS = [
     (to_kubelet, "c1", "w1"), (to_kubelet, "c1", "w2"), (to_kubelet, "c1", "c2"), (to_kubelet, "w2", "c1"),
-    (to_pod, "c1", "w1"), (to_pod, "c1", "c2"), (to_pod, "w1", "w2"), (to_pod, "w2", "w1"), (to_nas, "w1", ""), (to_nas, "w2", "")]
+    (to_pod, "c1", "w1"), (to_pod, "c1", "c2"), (to_pod, "w1", "w2"), (to_pod, "w2", "w1"),
+    (to_nas, "w1", ""), (to_nas, "w2", "")]
 
 
 @pytest.mark.parametrize("seed", range(int(FIRST), int(LAST or FIRST) + 1))

@@ -37,7 +37,8 @@ def test_a_rule_of_each_program_is_named(guest_image, debs, world, directory, re
         worker.wait_for_boot()
         worker.run(f"cd {FILES}; dpkg --install gotunnel-common_*.deb gotunnel-client_*.deb")
         worker.run(f"gotunnelctl join {world['c1'].invite('w1')} --yes")
-        worker.start("kubelet", "socat", f"OPENSSL-LISTEN:{KUBELET_PORT},fork,verify=0,cert={FILES}/api.crt,key={FILES}/api.key", "PIPE")
+        listener = f"OPENSSL-LISTEN:{KUBELET_PORT},fork,verify=0,cert={FILES}/api.crt,key={FILES}/api.key"
+        worker.start("kubelet", "socat", listener, "PIPE")
         [address] = [row["destination"] for row in world["c1"].routes() if row.get("via") == "client w1"]
         world.put_node("w1", address)
         wait_for("all is well", lambda: problems() == [], 180)

@@ -25,7 +25,8 @@ enum ShareableKeys {
         kubernetes.prefer_networks kubernetes.avoid_networks kubernetes.kubelet kubernetes.pod_cidrs kubernetes.pod_ports
         kubernetes.distribution kubernetes.lan_hosts.address kubernetes.lan_hosts.ports
         egress.socket egress.allow_uids egress.addr egress.client_names egress.direct
-        server_addr server_addrs passive remote_doctor listen links server_name source_address interface addresses routes mirror_addresses
+        server_addr server_addrs passive listen links server_name source_address interface addresses routes mirror_addresses
+        remote_doctor
         mirror_allow local_ports remote_port health_check_interval heartbeat_interval heartbeat_timeout
         forwards.listen forwards.service forwards.protocol
         exposures.bind exposures.allow_bind exposures.ports exposures.name exposures.target exposures.remote_port

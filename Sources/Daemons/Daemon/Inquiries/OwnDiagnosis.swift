@@ -2,7 +2,7 @@ import AdminModel
 import Foundation
 import Support
 
-/// Runs `gotunnelctl doctor` on a daemon's own configuration. As a child, it has the daemon's user and sandbox, and cannot stall it.
+/// Runs `gotunnelctl doctor` on a daemon's own configuration. A child has the daemon's user and sandbox, and cannot stall it.
 struct OwnDiagnosis: Sendable {
     private struct Report: Decodable {
         struct Section: Decodable {

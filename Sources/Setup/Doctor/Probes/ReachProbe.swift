@@ -54,7 +54,7 @@ struct ReachProbe: Sendable {
         }
     }
 
-    /// Each worker tries this controller, the hosts of `lan_hosts` and one pod on the next worker, so the work grows with their number.
+    /// Each worker tries this controller, the hosts of `lan_hosts` and a pod on the next worker, so the work is linear.
     /// - Parameter own: the ports of this controller that workers need.
     func plan(for nodes: [NodeHealth], own: [HostPort]) -> [[Reach]] {
         let workers: [NodeHealth] = nodes.filter { $0.route?.client != nil && !NodeHealthDiagnosis.isOutOfReach($0) }

@@ -1,11 +1,11 @@
 import Settings
 import Support
 
-/// Finds the hand-written iptables and nftables rules that block a daemon. gotunnelctl does not change those: it cannot know where
-/// they are saved.
+/// Finds the hand-written iptables and nftables rules that block a daemon. gotunnelctl does not change those: it cannot know
+/// where they are saved.
 ///
-/// It reads the rules, and so knows only common matches. It is for where no packet can be traced instead: a port that is dialled from
-/// outside, and the traffic of pods at `init` and `join`, before there are any.
+/// It reads the rules, and so knows only common matches. It serves where no packet can be traced instead: for a port that is
+/// dialled from outside, and for the traffic of pods at `init` and `join`, before there are any.
 package enum PlainFirewall {
     package struct Block: Sendable, Equatable {
         /// Continues "the firewall's".
