@@ -24,7 +24,9 @@ import Testing
 
     @Test func aWriteFollowsOnlyItsOwnPredecessor() {
         let next = self.history([1, 1, 2])
-        #expect(next.follows(self.history([1, 1])) && next.follows(next))
+        #expect(next.follows(self.history([1, 1])))
+        let passedOn = next.passedOn(at: Ballot(term: 9, sequence: 0))
+        #expect(passedOn.follows(next) && !passedOn.follows(self.history([1, 1])))
         #expect(!next.follows(self.history([1])) && !next.follows(self.history([1, 3])))
     }
 

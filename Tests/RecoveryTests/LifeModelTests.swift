@@ -18,8 +18,10 @@ import Testing
         #expect(situations == Set(MistakeWorld.Situation.allCases))
     }
 
-    @Test func twoRestoresThatEachExpectTheOtherToFollowReportIt() throws {
-        var world = try MistakeWorld(seed: 291)
+    /// In the first, two restores each expect the other to follow. In the second, a reverted leader uses a ballot again.
+    @Test(arguments: [291, 843] as [UInt64])
+    func seedsThatOnceHidASplit(seed: UInt64) throws {
+        var world = try MistakeWorld(seed: seed)
         for _ in 0..<25 { try world.step() }
     }
 

@@ -59,7 +59,9 @@ package struct History: Equatable, Sendable {
 
     /// Whether a write that brings this history may be applied to a state that has `earlier`.
     package func follows(_ earlier: History) -> Bool {
-        self.latest == earlier.latest || (self.count == earlier.count + 1 && self.contains(earlier.latest))
+        // A write that only passes the history on does not bring the change that it lists last.
+        let bringsChange: Bool = self.ballot == self.checked
+        return bringsChange ? self.count == earlier.count + 1 && self.contains(earlier.latest) : self.latest == earlier.latest
     }
 
     /// False if an earlier version has written to the state since, and so may have changed it.

@@ -20,7 +20,13 @@ pytestmark = pytest.mark.root
 
 def test_a_rule_of_each_program_is_named(guest_image, debs, world, directory, report):
     def problems(*options):
-        return [line for line in doctor(world["c1"], None, "--timeout=10", *options) if line.startswith(("fault", "warning"))]
+        """The packages have another version than the controller's programs, of which `doctor` warns."""
+        return [line for line in doctor(world["c1"], None, "--timeout=10", *options) if line.startswith("fault")]
+
+    def is_well():
+        lines = problems()
+        assert not lines, "\n".join(lines)
+        return True
 
     start_network(world.children, world)
     world.host("c1", ADDRESSES["c1"])
@@ -41,7 +47,7 @@ def test_a_rule_of_each_program_is_named(guest_image, debs, world, directory, re
         worker.start("kubelet", "socat", listener, "PIPE")
         [address] = [row["destination"] for row in world["c1"].routes() if row.get("via") == "client w1"]
         world.put_node("w1", address)
-        wait_for("all is well", lambda: problems() == [], 180)
+        wait_for("all is well", is_well, 90)
 
         request, reply = (rules.Packets("tcp", address, KUBELET_PORT, are_replies) for are_replies in (False, True))
         places = [("prerouting", request), ("output", reply), ("input", request)]
@@ -52,5 +58,8 @@ def test_a_rule_of_each_program_is_named(guest_image, debs, world, directory, re
             assert [(machine, rule.name in cause) for machine, cause in stops(lines)] == [("w1", True)], lines
             report(lines[0])
             worker.run(rule.remove)
-        assert problems() == []
-        assert problems("w1") == []
+        assert is_well()
+        own = doctor(world["c1"], None, "w1")
+        report("\n".join(own))
+        assert any("only root can enter a pod" in line for line in own), own
+        assert not any(line.startswith("fault") for line in own), own
