@@ -5,7 +5,11 @@ import Testing
 @testable import Doctor
 
 @Suite struct TraceVerdictTests {
-    private let rule = TraceReport.Obstacle("a rule drops it", remedy: "remove it")
+    private var rule: TraceReport.Obstacle {
+        var rule = TraceReport.Obstacle("a rule drops it", remedy: "remove it")
+        rule.isForeignRule = true
+        return rule
+    }
 
     private func end(
         _ leg: TraceReport.Leg, in input: String? = nil, out output: String? = nil, stopped: Bool = false
@@ -32,6 +36,12 @@ import Testing
         #expect(self.verdict(sent, nil)?.text == "The request (P) left c1 by eth0, and w1 could not trace it: it is too old")
         let answered = [self.end(.request, in: "eth0"), self.end(.reply, out: "eth0")]
         #expect(self.verdict(sent, answered)?.text.hasPrefix("The reply (P) left w1 by eth0, and did not arrive on c1") == true)
+    }
+
+    @Test func whatEntersAnOverlaysDeviceHasNotBeenSeenToLeave() {
+        var entered = self.end(.request, out: "flannel.1")
+        entered.entersDevice = true
+        #expect(self.verdict([entered], [])?.text == "The request (P) entered flannel.1 on c1, and was not seen again")
     }
 
     @Test func theEarliestStopIsTheCause() {

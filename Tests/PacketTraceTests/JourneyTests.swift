@@ -63,21 +63,27 @@ import Testing
         #expect(self.fate == .lost(in: .filter, .input, packets: 3, bytes: 180))
     }
 
-    /// Each rule is given by the packets and bytes that it has counted meanwhile.
+    /// Each rule is given by the packets and bytes that it has counted meanwhile. The third bans another host.
     @Test(
         arguments: [
-            ([[0, 0], [2, 120]], [1]), ([[50, 4_200], [2, 120]], [1]), ([[2, 168], [2, 120]], [1]), ([[1, 60], [9, 540]], [1]),
-            ([[2, 120], [2, 120]], [0, 1]), ([[50, 4_200], [9, 540]], [0, 1]), ([[0, 0], [1, 60]], []),
+            ([[0, 0], [2, 120]], [1]), ([[1, 60], [9, 540]], [1]), ([[0, 0], [9, 540], [2, 120]], [1]),
+            ([[2, 120], [9, 540]], [0, 1]),
+            ([[0, 0], [1, 60]], []),
         ] as [([[UInt64]], [Int])])
-    func aLegacyRuleIsSingledOutOnlyByItsCounters(rises: [[UInt64]], suspects: [Int]) {
+    func aLegacyRuleIsSingledOutOnlyIfNoOtherCanHaveDroppedIt(rises: [[UInt64]], suspects: [Int]) {
         func drops(_ factor: UInt64) -> [LegacyTable.Drop] {
-            rises.enumerated().map {
-                .init(
-                    chain: "INPUT", position: $0, hooks: [.input], summary: "", packets: 7 + factor * $1[0], bytes: factor * $1[1]
-                )
+            rises.enumerated().map { index, rise in
+                var drop = LegacyTable.Drop(
+                    chain: "INPUT", position: index, hooks: [.input], summary: "", packets: 7 + factor * rise[0],
+                    bytes: factor * rise[1])
+                if index == 2 { drop.selector.source = CIDR(IPAddress(ipv4: 66)) }
+                return drop
             }
         }
-        #expect(LegacySuspects.among(drops(0), drops(1), in: .input, packets: 2, bytes: 120).map(\.position) == suspects)
-        #expect(LegacySuspects.among(drops(0), drops(1), in: .forward, packets: 2, bytes: 120).isEmpty)
+        let packet = TraceEvent.Packet(from: IPAddress(ipv4: 1), to: IPAddress(ipv4: 2), transport: 6)
+        #expect(
+            LegacySuspects.among(drops(0), drops(1), in: .input, losing: packet, packets: 2, bytes: 120).map(\.position)
+                == suspects)
+        #expect(LegacySuspects.among(drops(0), drops(1), in: .forward, losing: packet, packets: 2, bytes: 120).isEmpty)
     }
 }

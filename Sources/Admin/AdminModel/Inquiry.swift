@@ -42,6 +42,11 @@ package struct Inquiry: Codable, Sendable, Equatable {
         self.milliseconds = milliseconds
     }
 
+    /// Such an inquiry fits into a frame. The longest address has 45 characters.
+    package var isWithinLimits: Bool {
+        self.probes.count <= Self.probeLimit && self.probes.allSatisfy { $0.address.utf8.count <= 45 }
+    }
+
     /// How long a server waits for the answer.
     package var timeout: Duration { self.action == .diagnose ? .seconds(65) : .seconds(8) }
 }

@@ -87,9 +87,11 @@ package struct TraceReport: Codable, Sendable, Equatable {
         /// The names of the interfaces. Without an obstacle, it has left by `output`, or was delivered to this machine.
         package var input: String?
         package var output: String?
+        /// `output` is an overlay's or a VPN's device, which puts the packet into another, or drops it.
+        package var entersDevice: Bool = false
         package var obstacle: Obstacle?
 
-        private enum CodingKeys: String, CodingKey { case leg, packet, isWrapped, input, output, obstacle }
+        private enum CodingKeys: String, CodingKey { case leg, packet, isWrapped, input, output, entersDevice, obstacle }
 
         package init(_ leg: Leg, packet: String) {
             self.leg = leg

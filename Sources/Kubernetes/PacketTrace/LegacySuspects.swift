@@ -2,16 +2,16 @@ import Netlink
 
 /// Finds the rule of iptables-legacy that has dropped a probe, by the counters before and after it. Pure.
 enum LegacySuspects {
-    /// One rule, unless other traffic has raised other counters in the same way. None if the table has changed meanwhile.
+    /// All that may have: other traffic raises counters too, and nothing tells it from the probe's. None if the table has changed.
+    /// - Parameter packet: one of the `packets` that were lost.
     static func among(
-        _ before: [LegacyTable.Drop], _ after: [LegacyTable.Drop], in hook: Ruleset.Chain.Hook, packets: Int, bytes: Int
+        _ before: [LegacyTable.Drop], _ after: [LegacyTable.Drop], in hook: Ruleset.Chain.Hook, losing packet: TraceEvent.Packet,
+        packets: Int, bytes: Int
     ) -> [LegacyTable.Drop] {
         guard before.map(\.summary) == after.map(\.summary) else { return [] }
-        let rises: [(drop: LegacyTable.Drop, packets: Int, bytes: Int)] = zip(before, after).map { old, new in
-            (new, Int(clamping: new.packets) - Int(clamping: old.packets), Int(clamping: new.bytes) - Int(clamping: old.bytes))
-        }
-        let possible = rises.filter { $0.drop.hooks.contains(hook) && $0.packets >= packets && $0.bytes >= bytes }
-        let exact = possible.filter { $0.packets == packets && $0.bytes == bytes }
-        return (exact.isEmpty ? possible : exact).map(\.drop)
+        return zip(before, after).filter { old, new in
+            let hasCountedThem: Bool = new.packets >= old.packets &+ UInt64(packets) && new.bytes >= old.bytes &+ UInt64(bytes)
+            return hasCountedThem && new.hooks.contains(hook) && new.selector.mayMatch(packet)
+        }.map(\.1)
     }
 }

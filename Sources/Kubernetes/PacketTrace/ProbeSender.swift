@@ -19,8 +19,10 @@ package struct ProbeSender: Sendable {
     private static let silence = Probe.Outcome(.failed, "no answer in time")
     /// The values of <linux/tcp.h>: `TCP_REPAIR_OFF_NO_WP` and `TCP_SEND_QUEUE`.
     private static let (repairOff, sendQueue): (UInt32, UInt32) = (.max, 2)
-    private static let overlayKinds: Set<String> = ["vxlan", "geneve", "ipip"]
-    private static let overlayNames: Set<String> = [NodeNetworkSettings.interface, "cilium_host", "flannel-wg", "wireguard.cali"]
+    /// How the names of the CNIs' devices begin. Another VXLAN or WireGuard device may lead to the owner's own network.
+    private static let clusterDevices: [String] = [
+        NodeNetworkSettings.interface, "flannel", "vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "tunl0", "cilium_host",
+    ]
 
     package init(timeout: Duration) { self.timeout = timeout }
 
@@ -32,7 +34,7 @@ package struct ProbeSender: Sendable {
         guard probe.kind == .tcp, let address = IPAddress(probe.address), let route = try? Route.lookUp(address, flow),
             let interface = try? Interface.all().first(where: { $0.index == route.interface })
         else { return false }
-        return Self.overlayKinds.contains(interface.kind) || Self.overlayNames.contains(interface.name)
+        return Self.clusterDevices.contains(where: interface.name.hasPrefix)
     }
 
     package func send(_ probe: Probe) async -> Probe.Outcome {

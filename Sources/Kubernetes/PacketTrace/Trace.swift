@@ -48,6 +48,7 @@ package actor Trace {
             end.isWrapped = position.label.isWrapped
             end.input = position.packet.inputInterface.flatMap { interfaces[$0]?.name }
             end.output = position.packet.outputInterface.flatMap { interfaces[$0]?.name }
+            end.entersDevice = position.packet.outputInterface.flatMap { interfaces[$0] }.map { !$0.sendsAsIs } ?? false
             end.obstacle = await self.obstacle(fate, ObstacleText(end: end, packet: position.packet), interfaces, earlier)
             report.ends.append(end)
             // What follows a packet that was stopped, such as a reset, says nothing about the path.
@@ -83,7 +84,7 @@ package actor Trace {
             let name = LegacyName(table: table, family: AddressFamily(text.packet.source))
             guard let counters = self.baselines[name] else { return ObstacleText.vanished(in: hook) }
             let suspects: [LegacyTable.Drop] = LegacySuspects.among(
-                earlier[name] ?? [], counters, in: hook, packets: packets, bytes: bytes)
+                earlier[name] ?? [], counters, in: hook, losing: text.packet, packets: packets, bytes: bytes)
             return await Self.obstacle(among: suspects, in: name, hook, text)
         }
     }
@@ -105,5 +106,12 @@ package actor Trace {
             rule = listed ?? "\(RuleListing.quoted(drop.summary)) (number \(position))"
         }
         return text.dropped(by: rule, chain: drop.chain, table: table, of: .iptables(program))
+    }
+}
+
+extension Interface {
+    /// Whether a packet that leaves by it is on the wire as it was traced. Cilium's is a veth, behind which eBPF takes over.
+    fileprivate var sendsAsIs: Bool {
+        ["", "veth", "bond", "team", "bridge", "vlan", "macvlan", "ipvlan"].contains(self.kind) && !self.name.hasPrefix("cilium")
     }
 }

@@ -97,10 +97,10 @@ struct TraceRules {
                 ),
             ]
         case .echo:
-            let payload = Field(offset: 8, values: tag...tag)
+            let payload: [Field] = [Field(offset: 8, values: tag...tag), Field(offset: 12, values: ~tag ... ~tag)]
             let types: (request: UInt32, reply: UInt32) = self.probe.isIPv6 ? (128, 129) : (8, 0)
             return [(TraceReport.Leg.request, types.request), (.reply, types.reply)].map { leg, type in
-                (leg, [payload, Field(offset: 0, length: 1, values: type...type)])
+                (leg, payload + [Field(offset: 0, length: 1, values: type...type)])
             }
         case .dns:
             // The name follows the headers of UDP and DNS, and its own length. The first bit of the flags marks a response.

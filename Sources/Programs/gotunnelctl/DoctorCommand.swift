@@ -68,7 +68,10 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 
     private func report(on files: [ConfigurationCheck]) async throws -> DoctorReport {
-        guard let machine else { return await Examination.report(on: files, timeout: try parsedTimeout(), nodes: scope) }
+        guard let machine else {
+            let report: DoctorReport = await Examination.report(on: files, timeout: try parsedTimeout(), nodes: scope)
+            return forServer ? report.withoutSecrets(of: files) : report
+        }
         guard let server = files.compactMap(\.settings?.server).first else {
             throw SetupError(
                 .usage, "only a controller can ask another machine, and only as root; run gotunnelctl doctor without a name")

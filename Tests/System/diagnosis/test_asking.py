@@ -63,8 +63,23 @@ def test_a_worker_sends_no_probe_into_its_own_network(site):
     assert seen() == 0
 
 
+def test_too_many_probes_are_refused(site):
+    probe = {"kind": "tcp", "address": "", "port": 1, "tag": 1}
+    assert "at most 64 probes" in inquire(site, "c1", "w1", "send", *[probe] * 65)["error"]
+
+
 def test_only_a_controller_can_ask(site):
     assert "only a controller" in inquire(site, "w1", "w2", "diagnose")["error"]
+
+
+def test_a_diagnosis_does_not_quote_the_workers_file(site):
+    drop_in = site.world["w1"].drop_in("proxy_password_file: Sw0rdfish")
+    try:
+        problems = site.problems("w1")
+    finally:
+        drop_in.unlink()
+    assert any("config check" in line for line in problems), problems
+    assert not any("Sw0rdfish" in line for line in problems), problems
 
 
 def test_a_worker_can_switch_it_off(site):

@@ -78,6 +78,8 @@ package actor InquiryDesk {
 
     private func watch(_ probe: Probe) throws(KernelError) {
         guard self.watches[probe.tag] == nil else { return }
+        // A tag that spells a name would match this machine's own queries.
+        guard probe.kind != .dns else { throw KernelError("it traces no DNS for another machine") }
         guard self.watches.count < Self.watchLimit else { throw KernelError("it is busy with other traces") }
         self.watches[probe.tag] = Watch(trace: try Trace(probe), expiry: self.expiry(of: probe.tag))
     }

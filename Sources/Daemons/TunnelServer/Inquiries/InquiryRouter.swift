@@ -18,6 +18,9 @@ final class InquiryRouter: Sendable {
     }
 
     func ask(_ request: InquiryRequest) async throws(AdminError) -> InquiryAnswer {
+        guard request.inquiry.isWithinLimits else {
+            throw AdminError(400, "an inquiry has at most \(Inquiry.probeLimit) probes, each with an IP address")
+        }
         let locator = NodeLocator(directory: self.shared.directory, routing: self.shared.routing, store: self.shared.enrolment)
         guard let machine = locator.locate(request.machine) else {
             throw .notFound("no controller or worker has the name or address \(request.machine); see gotunnelctl nodes")
@@ -40,7 +43,9 @@ final class InquiryRouter: Sendable {
     /// A peer's inquiry is about this server or one of its clients, and is never passed on.
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse {
         guard peer.hello.role == .server else { throw RequestRefusal("only a server may ask this") }
-        guard let asked = try? AdminJSON.decode(InquiryRequest.self, from: Array(request.body.readableBytesView)) else {
+        guard let asked = try? AdminJSON.decode(InquiryRequest.self, from: Array(request.body.readableBytesView)),
+            asked.inquiry.isWithinLimits
+        else {
             throw RequestRefusal("this version does not know that inquiry")
         }
         if asked.machine == self.shared.name {

@@ -26,6 +26,14 @@ final class PendingInquiries: Sendable {
         }
     }
 
+    /// The client may be another process by now, which knows nothing of them.
+    func abandon(thoseOf client: String) {
+        for key in self.waiting.withLock({ Array($0.keys) }) where key.client == client {
+            self.finish(
+                key.id, of: client, with: InquiryAnswer(refusal: "its link was replaced or ended meanwhile, so ask again"))
+        }
+    }
+
     /// An answer that nobody awaits is not even parsed.
     func finish(_ id: UInt64, of client: String, with answer: @autoclosure () -> InquiryAnswer) {
         self.waiting.withLock { $0.removeValue(forKey: Key(client: client, id: id)) }?.resume(returning: answer())

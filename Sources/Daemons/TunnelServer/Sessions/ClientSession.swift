@@ -196,6 +196,7 @@ final class ClientSession: SessionDelegate {
         self.linked(by: peer, credential)
         self.onChange(self)
         self.awaitedUntil = nil
+        self.dependencies.inquiries.abandon(thoseOf: self.name)
         self.routing.resumed(by: peer)
         self.route?.localLinked()
         self.dependencies.routing.signal.notify()
@@ -412,6 +413,7 @@ final class ClientSession: SessionDelegate {
     }
 
     func session(_ session: SessionDriver, ended end: SessionEnd) {
+        if self.holdsName { self.dependencies.inquiries.abandon(thoseOf: self.name) }
         self.endRegistration()
         self.onEnd(self, end)
         self.dependencies.logger.info("client session ended", metadata: self.logMetadata.merging(["reason": "\(end)"]) { $1 })

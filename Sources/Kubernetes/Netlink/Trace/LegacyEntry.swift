@@ -11,6 +11,22 @@ struct LegacyEntry {
             self.name = record.dropFirst(2).prefix(29).text
             self.options = record.dropFirst(32)
         }
+
+        /// Nil unless that is all that it matches. `struct xt_tcp` and `struct xt_udp` begin with two ranges of ports.
+        var destinationPorts: ClosedRange<Int>? {
+            let ports: [Int] = (0..<4).map { Int(self.options.dropFirst(2 * $0).integer(UInt16.self)) }
+            let hasNothingElse: Bool = ports[0...1] == [0, 65_535] && self.options.dropFirst(8).allSatisfy { $0 == 0 }
+            return ["tcp", "udp"].contains(self.name) && hasNothingElse && ports[2] <= ports[3] ? ports[2]...ports[3] : nil
+        }
+    }
+
+    /// The bits of `invflags`.
+    private enum Field: UInt8 {
+        case input = 0x01
+        case output = 0x02
+        case source = 0x08
+        case destination = 0x10
+        case transport = 0x40
     }
 
     let size: Int
@@ -52,33 +68,50 @@ struct LegacyEntry {
     /// In the words of iptables(8). The options of most matches are left out, and an ellipsis says so.
     var matches: [String] { self.basicMatches + self.extensions.dropLast().map(Self.describe) }
 
-    private var basicMatches: [String] {
+    var selector: LegacySelector {
+        var selector = LegacySelector()
+        if !self.isNegated(.source) { selector.source = self.range(0) }
+        if !self.isNegated(.destination) { selector.destination = self.range(1) }
+        if !self.isNegated(.transport), self.transport != 0 { selector.transport = UInt8(clamping: self.transport) }
+        selector.destinationPorts = self.extensions.dropLast().lazy.compactMap(\.destinationPorts).first
+        return selector
+    }
+
+    /// Two addresses and their masks come first, then two interfaces and their masks, then the protocol and the flags.
+    private var interfaces: ArraySlice<UInt8> { self.header.dropFirst(4 * self.family.addressLength) }
+
+    private var transport: UInt16 { self.interfaces.dropFirst(64).integer(UInt16.self) }
+
+    private func isNegated(_ field: Field) -> Bool {
+        self.interfaces.dropFirst(self.family == .ipv4 ? 67 : 68).integer(UInt8.self) & field.rawValue != 0
+    }
+
+    /// Of a mask with gaps, only the leading ones count.
+    /// - Parameter index: 0 for the source, and 1 for the destination.
+    private func range(_ index: Int) -> CIDR? {
         let length: Int = self.family.addressLength
-        // Two addresses and their masks come first, then two interfaces and their masks, then the protocol.
-        let interfaces: ArraySlice<UInt8> = self.header.dropFirst(4 * length)
-        let transport: UInt16 = interfaces.dropFirst(64).integer(UInt16.self)
-        let inverted: UInt8 = interfaces.dropFirst(self.family == .ipv4 ? 67 : 68).integer(UInt8.self)
-        func range(_ index: Int) -> String {
-            let bits: Int = self.header.dropFirst((2 + index) * length).prefix(length).map(\.nonzeroBitCount).reduce(0, +)
-            guard bits > 0, let address = IPAddress(packed: self.header.dropFirst(index * length).prefix(length)) else {
-                return ""
-            }
-            return "\(address)/\(bits)"
-        }
-        let options: [(flag: String, value: String, inversion: UInt8)] = [
-            ("-s", range(0), 0x08), ("-d", range(1), 0x10), ("-i", interfaces.prefix(16).text, 0x01),
-            ("-o", interfaces.dropFirst(16).prefix(16).text, 0x02),
-            ("-p", transport == 0 ? "" : Self.protocols[transport] ?? "\(transport)", 0x40),
+        let mask: ArraySlice<UInt8> = self.header.dropFirst((2 + index) * length).prefix(length)
+        let whole: Int = mask.prefix { $0 == .max }.count
+        let bits: Int = 8 * whole + (mask.dropFirst(whole).first.map { (~$0).leadingZeroBitCount } ?? 0)
+        guard bits > 0, let address = IPAddress(packed: self.header.dropFirst(index * length).prefix(length)) else { return nil }
+        return CIDR(around: address, length: bits)
+    }
+
+    private var basicMatches: [String] {
+        let options: [(flag: String, value: String?, field: Field)] = [
+            ("-s", self.range(0)?.description, .source), ("-d", self.range(1)?.description, .destination),
+            ("-i", self.interfaces.prefix(16).text, .input), ("-o", self.interfaces.dropFirst(16).prefix(16).text, .output),
+            ("-p", self.transport == 0 ? nil : Self.protocols[self.transport] ?? "\(self.transport)", .transport),
         ]
-        return options.filter { !$0.value.isEmpty }.map { "\(inverted & $0.inversion == 0 ? "" : "! ")\($0.flag) \($0.value)" }
+        return options.compactMap { flag, value, field in
+            guard let value, !value.isEmpty else { return nil }
+            return "\(self.isNegated(field) ? "! " : "")\(flag) \(value)"
+        }
     }
 
     private static func describe(_ match: Extension) -> String {
         if match.name == "comment" { return "-m comment --comment \"\(match.options.text)\"" }
-        // `struct xt_tcp` and `struct xt_udp` begin with two ranges of ports. Their other fields are 0 unless they are used.
-        let ports: [UInt16] = (0..<4).map { match.options.dropFirst(2 * $0).integer(UInt16.self) }
-        let hasOnlyDestination: Bool = ports[0...1] == [0, .max] && match.options.dropFirst(8).allSatisfy { $0 == 0 }
-        guard ["tcp", "udp"].contains(match.name), hasOnlyDestination else { return "-m \(match.name) ..." }
-        return "-m \(match.name) --dport \(ports[2])" + (ports[2] == ports[3] ? "" : ":\(ports[3])")
+        guard let ports = match.destinationPorts else { return "-m \(match.name) ..." }
+        return "-m \(match.name) --dport \(ports.lowerBound)" + (ports.count == 1 ? "" : ":\(ports.upperBound)")
     }
 }

@@ -1,6 +1,24 @@
 import Addresses
 import Glibc
 
+/// The few matches of a rule that can rule it out for a packet. Each is nil where the rule has none, or negates it.
+package struct LegacySelector: Equatable, Sendable {
+    package var source: CIDR?
+    package var destination: CIDR?
+    package var transport: UInt8?
+    package var destinationPorts: ClosedRange<Int>?
+
+    package init() {}
+
+    package func mayMatch(_ packet: TraceEvent.Packet) -> Bool {
+        let matches: [Bool?] = [
+            self.source?.contains(packet.source), self.destination?.contains(packet.destination),
+            self.transport.map { $0 == packet.transport }, self.destinationPorts?.contains(packet.destinationPort),
+        ]
+        return !matches.contains(false)
+    }
+}
+
 /// A table of iptables-legacy with its counters, as the kernel returns it. No trace shows these rules.
 ///
 /// iptables(8) opens a raw socket to read it, which a daemon may not. The kernel itself asks only for `CAP_NET_ADMIN`.
@@ -16,6 +34,7 @@ package struct LegacyTable: Sendable {
         package var summary: String
         package var packets: UInt64
         package var bytes: UInt64
+        package var selector = LegacySelector()
 
         package init(
             chain: String, position: Int?, hooks: Set<Ruleset.Chain.Hook>, summary: String, packets: UInt64, bytes: UInt64
@@ -83,12 +102,13 @@ package struct LegacyTable: Sendable {
             position += 1
             if let own = entry.chainName { (chain, position) = (own, 0) }
             if let target = entry.droppingTarget {
-                drops.append(
-                    Drop(
-                        chain: chain, position: policies.contains(offset) ? nil : position,
-                        hooks: Set(Self.hooks.filter { entry.hookMask & 1 << $0.rawValue != 0 }),
-                        summary: (["-A", chain] + entry.matches + ["-j", target]).joined(separator: " "), packets: entry.packets,
-                        bytes: entry.bytes))
+                var drop = Drop(
+                    chain: chain, position: policies.contains(offset) ? nil : position,
+                    hooks: Set(Self.hooks.filter { entry.hookMask & 1 << $0.rawValue != 0 }),
+                    summary: (["-A", chain] + entry.matches + ["-j", target]).joined(separator: " "), packets: entry.packets,
+                    bytes: entry.bytes)
+                drop.selector = entry.selector
+                drops.append(drop)
             }
             offset += entry.size
         }

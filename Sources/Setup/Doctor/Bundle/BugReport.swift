@@ -25,8 +25,7 @@ package struct BugReport: Sendable {
     }
 
     package func text(with report: DoctorReport) async -> String {
-        var bundle = BundleText(
-            secrets: self.configurations.flatMap(KnownSecrets.of), configurations: self.configurations.map(\.path))
+        var bundle = BundleText(for: self.configurations)
         bundle.add("versions", Self.versions)
         bundle.add("findings", report.text.split(separator: "\n").map(String.init))
         for configuration in self.configurations {

@@ -22,6 +22,10 @@ struct BundleText {
             [".yaml", ".yml", "settings"] + configurations.compactMap { $0.split(separator: "/").last.map(String.init) }
     }
 
+    init(for configurations: [ConfigurationCheck]) {
+        self.init(secrets: configurations.flatMap(KnownSecrets.of), configurations: configurations.map(\.path))
+    }
+
     mutating func add(_ title: String, _ lines: [String]) {
         let end: Int = min(self.text.utf8.count + Self.sectionLimit, Self.totalLimit)
         self.text += "\n== \(self.shareable(title))\n"
@@ -35,7 +39,7 @@ struct BundleText {
     }
 
     /// The line is cut last, so that no half of a secret escapes the search.
-    private func shareable(_ line: String) -> String {
+    func shareable(_ line: String) -> String {
         var line: String = self.withoutQuotedConfiguration(line)
         for secret in self.secrets where line.utf8.count >= secret.utf8.count {
             line = line.replacing(secret, with: ConfigOutline.withheld)
@@ -53,5 +57,22 @@ struct BundleText {
             }
         }
         return line
+    }
+}
+
+extension DoctorReport {
+    /// The report as a server may read it: its texts are searched for secrets like those of a bug report.
+    package func withoutSecrets(of configurations: [ConfigurationCheck]) -> DoctorReport {
+        let text = BundleText(for: configurations)
+        return DoctorReport(
+            self.daemons.map { section in
+                var section: Section = section
+                section.checks = section.checks.map {
+                    Finding(
+                        $0.check, $0.status, about: $0.subject.map(text.shareable), text.shareable($0.message),
+                        remedy: $0.remedy.map(text.shareable))
+                }
+                return section
+            })
     }
 }

@@ -81,6 +81,7 @@ struct WorkloadDiagnosis {
         guard let pod = facts.pod, self.neighbours.firewalls.allSatisfy(\.isPrepared) else { return nil }
         var lead = Lead(to: target, from: .pod(pod))
         if target == pod.dns { lead?.kind = .dns }
+        lead?.mayMeetPolicy = true
         lead?.speaksTLS = target == pod.apiserver
         if target == pod.apiserver || self.needs.nodeNetwork == nil { lead?.interceptionMark = self.needs.markText }
         return lead

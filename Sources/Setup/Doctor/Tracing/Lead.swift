@@ -25,7 +25,7 @@ struct Lead: Sendable, Equatable {
     var receiver: String?
     /// The connection goes on with a TLS handshake, as the one that failed did.
     var speaksTLS: Bool = false
-    /// Where the receiver stops the request, that may be a NetworkPolicy at work, so the finding does not become a fault.
+    /// A rule that stops the request may be a NetworkPolicy at work, so it does not turn the finding into a fault.
     var mayMeetPolicy: Bool = false
     /// What the finding says instead if the probe turns out to be stopped. Otherwise the trace adds nothing to it.
     ///

@@ -40,8 +40,8 @@ struct TraceVerdict: Equatable, Sendable {
     var remedy: String?
     /// Nil if the packet has left every machine that saw it.
     var culprit: Culprit?
-    /// The request itself, outside any overlay, has got as far as the receiver.
-    var hasArrived: Bool = false
+    /// A rule has stopped the request itself on its way to or from a pod, which is where a NetworkPolicy is enforced.
+    var looksLikePolicy: Bool = false
 
     /// Nil if the probe has passed this time.
     init?(_ evidence: Evidence) {
@@ -50,14 +50,13 @@ struct TraceVerdict: Equatable, Sendable {
         if let (machine, end) = stops.first, let obstacle = end.obstacle {
             self.init("\(Self.subject(end)) \(Self.place(end, on: machine)), where \(obstacle.cause)", remedy: obstacle.remedy)
             self.culprit = Culprit(machine: machine, cause: obstacle.cause, isForeignRule: obstacle.isForeignRule)
+            let isForwardedRequest: Bool = end.leg == .request && !end.isWrapped && end.input != nil
+            self.looksLikePolicy = isForwardedRequest && obstacle.isForeignRule
         } else if evidence.ends(of: .reply).isEmpty {
             self.init(ofUnanswered: evidence)
         } else {
             self.init(ofAnswered: evidence)
         }
-        let arrival: TraceReport.End? = evidence.end(of: .request, on: evidence.receiver)
-        self.hasArrived =
-            arrival.map { !$0.isWrapped && evidence.ends(of: .reply).allSatisfy { $0.end.obstacle == nil } } ?? false
     }
 
     private init(_ text: String, remedy: String? = nil) {
@@ -117,6 +116,10 @@ struct TraceVerdict: Equatable, Sendable {
         } else if isTunnel {
             self.init(
                 "\(departure), and did not arrive on \(next)", remedy: "see gotunnelctl ping \(next) and gotunnelctl routes")
+        } else if end.entersDevice {
+            self.init(
+                "\(Self.subject(end)) entered \(output) on \(machine), and was not seen again",
+                remedy: "see that this device knows \(next) as a peer, and that both machines' firewalls admit what it sends")
         } else {
             self.init(
                 "\(departure), and did not arrive on \(next), so the network between them drops it",

@@ -21,7 +21,7 @@ struct TracedFindings {
 
     mutating func explain(_ index: Int, by verdict: TraceVerdict) {
         guard let old = self.findings[index], let lead = old.lead, verdict.culprit != nil || lead.suspicion == nil else { return }
-        let mayBePolicy: Bool = lead.mayMeetPolicy && verdict.hasArrived
+        let mayBePolicy: Bool = lead.mayMeetPolicy && verdict.looksLikePolicy
         let isCertain: Bool = verdict.culprit != nil && !mayBePolicy
         let status: Finding.Status = isCertain ? .fault : old.status == .ok ? .warning : old.status
         if let culprit = verdict.culprit {
