@@ -97,7 +97,11 @@ private struct Cluster {
 
     /// The list, which all servers must agree on.
     func rows(sourceLocation: SourceLocation = #_sourceLocation) -> [WorkerRow] {
-        let lists = self.servers.values.map { $0.ledger.page(ListQuery()).rows }
+        var lists = self.servers.values.map { $0.ledger.page(ListQuery()).rows }
+        // How a link has ended is what each server has seen itself.
+        for list in lists.indices {
+            for row in lists[list].indices { (lists[list][row].linkEnd, lists[list][row].lastFindings) = (nil, nil) }
+        }
         #expect(lists.allSatisfy { $0 == lists[0] }, sourceLocation: sourceLocation)
         return lists[0]
     }

@@ -68,7 +68,7 @@ package enum RemoteDiagnosis {
         let (ending, remedy): (String, String) =
             switch worker.linkEnd {
             case .silent?: ("Its link went silent", "look at its power, its line and the firewalls on the way")
-            case .closed?: ("Its link was closed", "see whether its client was stopped or the machine shut down")
+            case .closed?: ("Its link was closed", "see whether its client or its controllers were stopped, or it was shut down")
             case nil: ("This server has not seen how its link ended", "ask another controller, or run gotunnelctl doctor there")
             }
         let whence: String = [worker.addr.map { " from \($0)" }, worker.version.map { ", with version \($0)" }].compactMap(\.self)
