@@ -5,11 +5,7 @@ import Testing
 @testable import Doctor
 
 @Suite struct TraceVerdictTests {
-    private var rule: TraceReport.Obstacle {
-        var rule = TraceReport.Obstacle("a rule drops it", remedy: "remove it")
-        rule.isForeignRule = true
-        return rule
-    }
+    private let rule = TraceReport.Obstacle("a rule drops it", remedy: "remove it")
 
     private func end(
         _ leg: TraceReport.Leg, in input: String? = nil, out output: String? = nil, stopped: Bool = false
@@ -80,13 +76,14 @@ import Testing
         #expect(try self.explained(refused, by: byRule).first?.hasPrefix("fault w1: is refused. The request") == true)
     }
 
-    @Test func whatMayBeANetworkPolicyStaysAWarning() throws {
-        let isolated = [self.finding(.warning, "w1") { $0.mayMeetPolicy = true }]
-        let atPod = self.verdict([], [self.end(.request, in: "flannel.1", stopped: true)])
-        #expect(try self.explained(isolated, by: atPod).first?.hasPrefix("warning") == true)
-        #expect(
-            try self.explained(isolated, by: self.verdict([self.end(.request, stopped: true)], [])).first?.hasPrefix("fault")
-                == true)
+    @Test(arguments: [(true, true, "warning"), (true, false, "fault"), (false, true, "fault")])
+    func aNetworkPolicyBeforeAPodIsOnlyAWarning(isForPod: Bool, isPolicy: Bool, status: String) throws {
+        var end = self.end(.request, in: "flannel.1", stopped: true)
+        end.obstacle?.isNetworkPolicy = isPolicy
+        for before: Finding.Status in [.ok, .fault] {
+            let finding = self.finding(before, "w1") { $0.mayMeetPolicy = isForPod }
+            #expect(try self.explained([finding], by: self.verdict([], [end])).first?.hasPrefix(status) == true)
+        }
     }
 
     @Test func anotherMachinesAnswerIsMadePrintable() {

@@ -68,8 +68,10 @@ package struct TraceReport: Codable, Sendable, Equatable {
         package var remedy: String?
         /// It is another program's rule or policy, which waiting does not mend.
         package var isForeignRule: Bool = false
+        /// It is, or may be, in a chain with which a CNI enforces NetworkPolicies.
+        package var isNetworkPolicy: Bool = false
 
-        private enum CodingKeys: String, CodingKey { case cause, remedy, isForeignRule }
+        private enum CodingKeys: String, CodingKey { case cause, remedy, isForeignRule, isNetworkPolicy }
 
         package init(_ cause: String, remedy: String?) {
             self.cause = cause

@@ -34,6 +34,7 @@ struct ObstacleText {
         }
         var obstacle = TraceReport.Obstacle(cause, remedy: self.remedy(chain: chain, table: table, of: owner))
         obstacle.isForeignRule = true
+        obstacle.isNetworkPolicy = [chain, table].contains(where: Self.enforcesNetworkPolicies)
         return obstacle
     }
 
@@ -68,6 +69,11 @@ struct ObstacleText {
         let (source, port): (String, Int) = ("\(self.packet.source)", self.packet.destinationPort)
         let family: String = self.packet.source.isIPv6 ? "ip6" : "ip"
         return [("-s \(source) -p udp --dport \(port)", "\(family) saddr \(source) udp dport \(port)")]
+    }
+
+    /// By the names of Calico, of kube-router and so k3s, and of kube-network-policies.
+    static func enforcesNetworkPolicies(_ chainOrTable: String) -> Bool {
+        ["cali", "KUBE-POD-FW", "KUBE-NWPLCY", "kube-network-policies"].contains(where: chainOrTable.hasPrefix)
     }
 
     static func vanished(in hook: Ruleset.Chain.Hook) -> TraceReport.Obstacle {

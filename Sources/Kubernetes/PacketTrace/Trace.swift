@@ -95,10 +95,12 @@ package actor Trace {
         let program: String = name.family == .ipv4 ? "iptables-legacy" : "ip6tables-legacy"
         let table: String = name.table.rawValue
         guard suspects.count == 1, let drop = suspects.first else {
-            return TraceReport.Obstacle(
+            var obstacle = TraceReport.Obstacle(
                 "it does not come out of the chain \("\(hook)".uppercased()) of the \(program) table \(table), "
                     + "whose counters do not single out a rule",
                 remedy: "see \(program) -t \(table) -vL there")
+            obstacle.isNetworkPolicy = suspects.map(\.chain).contains(where: ObstacleText.enforcesNetworkPolicies)
+            return obstacle
         }
         var rule: String?
         if let position = drop.position {

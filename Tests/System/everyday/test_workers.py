@@ -20,6 +20,8 @@ def agreed(site, name, condition):
     """The row of a worker, once it meets the condition and is the same on every controller."""
     def row():
         rows = [site.workers(controller)[name] for controller in site.controllers]
+        # How a link has ended is what each controller has seen itself, and is not stored.
+        rows = [{key: row[key] for key in row.keys() - {"link_end", "last_findings"}} for row in rows]
         comparable = [row | {"last_seen": None} if row["state"] == "online" else row for row in rows]
         assert all(other == comparable[0] for other in comparable)
         assert condition(rows[0])

@@ -71,7 +71,7 @@ def test_healthy_kubelet(site):
 
 def test_stopped_server_is_not_started_through_its_socket(site):
     site.run("systemctl stop gotunnel-server")
-    wait_for_finding(site, "server", "fault daemon", "systemctl start gotunnel-server")
+    wait_for_finding(site, "server", "fault daemon", "systemctl enable --now gotunnel-server")
     assert site.run("systemctl show --value -p ActiveState gotunnel-server") == "inactive\n"
 
 
@@ -95,7 +95,7 @@ def test_host_firewall_drops_intercepted_connections(site):
     site.on_worker("nft add table inet host ; add chain inet host in { type filter hook input priority 0 ; }")
     try:
         site.on_worker("nft add rule inet host in tcp dport 6443 drop")
-        wait_for_finding(site, "client", f"fault interception {APISERVER}:6443", "meta mark & 0x1000 == 0x1000")
+        wait_for_finding(site, "client", "fault interception", f"{APISERVER}:6443", "tcp dport 6443 drop", "meta mark & 0x1000 == 0x1000")
         site.on_worker("nft insert rule inet host in meta mark & 0x1000 == 0x1000 accept")
         wait_for_finding(site, "client", "ok interception", APISERVER)
     finally:

@@ -25,7 +25,7 @@ struct Lead: Sendable, Equatable {
     var receiver: String?
     /// The connection goes on with a TLS handshake, as the one that failed did.
     var speaksTLS: Bool = false
-    /// A rule that stops the request may be a NetworkPolicy at work, so it does not turn the finding into a fault.
+    /// A pod is at one end, so a NetworkPolicy may stop it on purpose. That is only a warning.
     var mayMeetPolicy: Bool = false
     /// What the finding says instead if the probe turns out to be stopped. Otherwise the trace adds nothing to it.
     ///

@@ -40,7 +40,7 @@ struct TraceVerdict: Equatable, Sendable {
     var remedy: String?
     /// Nil if the packet has left every machine that saw it.
     var culprit: Culprit?
-    /// A rule has stopped the request itself on its way to or from a pod, which is where a NetworkPolicy is enforced.
+    /// A CNI's chain for NetworkPolicies has stopped the probe itself, and not the overlay's packet.
     var looksLikePolicy: Bool = false
 
     /// Nil if the probe has passed this time.
@@ -50,8 +50,7 @@ struct TraceVerdict: Equatable, Sendable {
         if let (machine, end) = stops.first, let obstacle = end.obstacle {
             self.init("\(Self.subject(end)) \(Self.place(end, on: machine)), where \(obstacle.cause)", remedy: obstacle.remedy)
             self.culprit = Culprit(machine: machine, cause: obstacle.cause, isForeignRule: obstacle.isForeignRule)
-            let isForwardedRequest: Bool = end.leg == .request && !end.isWrapped && end.input != nil
-            self.looksLikePolicy = isForwardedRequest && obstacle.isForeignRule
+            self.looksLikePolicy = obstacle.isNetworkPolicy && !end.isWrapped
         } else if evidence.ends(of: .reply).isEmpty {
             self.init(ofUnanswered: evidence)
         } else {

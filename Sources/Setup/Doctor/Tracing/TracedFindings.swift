@@ -22,8 +22,7 @@ struct TracedFindings {
     mutating func explain(_ index: Int, by verdict: TraceVerdict) {
         guard let old = self.findings[index], let lead = old.lead, verdict.culprit != nil || lead.suspicion == nil else { return }
         let mayBePolicy: Bool = lead.mayMeetPolicy && verdict.looksLikePolicy
-        let isCertain: Bool = verdict.culprit != nil && !mayBePolicy
-        let status: Finding.Status = isCertain ? .fault : old.status == .ok ? .warning : old.status
+        let status: Finding.Status = mayBePolicy ? .warning : verdict.culprit == nil ? old.status : .fault
         if let culprit = verdict.culprit {
             if let first = self.named[culprit], [status, .fault].contains(self.findings[first.index]?.status) {
                 self.named[culprit]?.others.append(old.subject ?? old.check.rawValue)
