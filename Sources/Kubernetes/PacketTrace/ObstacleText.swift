@@ -11,6 +11,8 @@ struct ObstacleText {
         case iptables(String)
     }
 
+    private typealias Matches = (iptables: String, nft: String)
+
     /// What was seen of the packet.
     let end: TraceReport.End
     let packet: TraceEvent.Packet
@@ -54,10 +56,10 @@ struct ObstacleText {
     }
 
     /// Only two kinds of traffic are safe to accept unseen: the device's, which gotunnel filters, and another Node's overlay.
-    private var acceptingMatches: [(iptables: String, nft: String)] {
+    private var acceptingMatches: [Matches] {
         let device: String = NodeNetworkSettings.interface
-        let inward: (String, String) = ("-i \(device)", "iifname \(device)")
-        let outward: (String, String) = ("-o \(device)", "oifname \(device)")
+        let inward: Matches = ("-i \(device)", "iifname \(device)")
+        let outward: Matches = ("-o \(device)", "oifname \(device)")
         switch (self.end.input, self.end.output) {
         case (device, nil): return [inward]
         case (nil, device): return [outward]
@@ -66,7 +68,8 @@ struct ObstacleText {
         default: break
         }
         guard self.end.isWrapped, self.packet.destinationPort != 0 else { return [] }
-        let (source, port): (String, Int) = ("\(self.packet.source)", self.packet.destinationPort)
+        let source = "\(self.packet.source)"
+        let port: Int = self.packet.destinationPort
         let family: String = self.packet.source.isIPv6 ? "ip6" : "ip"
         return [("-s \(source) -p udp --dport \(port)", "\(family) saddr \(source) udp dport \(port)")]
     }

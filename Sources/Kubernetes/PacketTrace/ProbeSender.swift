@@ -18,7 +18,8 @@ package struct ProbeSender: Sendable {
 
     private static let silence = Probe.Outcome(.failed, "no answer in time")
     /// The values of <linux/tcp.h>: `TCP_REPAIR_OFF_NO_WP` and `TCP_SEND_QUEUE`.
-    private static let (repairOff, sendQueue): (UInt32, UInt32) = (.max, 2)
+    private static let repairOff: UInt32 = .max
+    private static let sendQueue: UInt32 = 2
     /// How the names of the CNIs' devices begin. Another VXLAN or WireGuard device may lead to the owner's own network.
     private static let clusterDevices: [String] = [
         NodeNetworkSettings.interface, "flannel", "vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "tunl0", "cilium_host",

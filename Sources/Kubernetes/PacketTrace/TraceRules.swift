@@ -29,6 +29,13 @@ struct TraceRules {
         var values: ClosedRange<UInt32>
     }
 
+    private enum TCPOffset {
+        static let sourcePort: Int = 0
+        static let destinationPort: Int = 2
+        static let sequence: Int = 4
+        static let acknowledgement: Int = 8
+    }
+
     let probe: Probe
 
     /// The bytes of a connection that are traced, which hold a TLS ClientHello.
@@ -83,17 +90,22 @@ struct TraceRules {
         case .tcp:
             let port: ClosedRange<UInt32> = UInt32(self.probe.port)...UInt32(self.probe.port)
             let later: ClosedRange<UInt32> = tag + 1...tag + Self.tracedBytes
-            let (sourcePort, destinationPort, sequence, acknowledgement): (Int, Int, Int, Int) = (0, 2, 4, 8)
             return [
-                (.request, [Field(offset: sequence, values: tag...tag)]),
-                (.reply, [Field(offset: acknowledgement, values: tag + 1...tag + 1)]),
+                (.request, [Field(offset: TCPOffset.sequence, values: tag...tag)]),
+                (.reply, [Field(offset: TCPOffset.acknowledgement, values: tag + 1...tag + 1)]),
                 (
                     .laterRequest,
-                    [Field(offset: sequence, values: later), Field(offset: destinationPort, length: 2, values: port)]
+                    [
+                        Field(offset: TCPOffset.sequence, values: later),
+                        Field(offset: TCPOffset.destinationPort, length: 2, values: port),
+                    ]
                 ),
                 (
                     .laterReply,
-                    [Field(offset: acknowledgement, values: later), Field(offset: sourcePort, length: 2, values: port)]
+                    [
+                        Field(offset: TCPOffset.acknowledgement, values: later),
+                        Field(offset: TCPOffset.sourcePort, length: 2, values: port),
+                    ]
                 ),
             ]
         case .echo:

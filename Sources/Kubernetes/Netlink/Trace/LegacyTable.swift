@@ -51,9 +51,12 @@ package struct LegacyTable: Sendable {
     package let drops: [Drop]
 
     /// `IPT_SO_GET_INFO` and `IPT_SO_GET_ENTRIES`. IPv6 has the same numbers.
-    private static let (infoOption, entriesOption): (CInt, CInt) = (64, 65)
+    private static let infoOption: CInt = 64
+    private static let entriesOption: CInt = 65
     /// The sizes of `struct ipt_getinfo`, of a table's name, and of `struct ipt_get_entries`.
-    private static let (infoSize, nameSize, entriesOffset): (Int, Int, Int) = (84, 32, 40)
+    private static let infoSize: Int = 84
+    private static let nameSize: Int = 32
+    private static let entriesOffset: Int = 40
     /// kube-proxy's table `nat` can be larger, but drops nothing.
     private static let sizeLimit: Int = 64 << 20
     private static let hooks: [Ruleset.Chain.Hook] = [.prerouting, .input, .forward, .output, .postrouting]
@@ -96,11 +99,13 @@ package struct LegacyTable: Sendable {
     /// - Parameter heads: the built-in chains by the offsets of their first entries.
     private static func drops(in bytes: [UInt8], _ family: AddressFamily, heads: [Int: String], policies: Set<Int>) -> [Drop] {
         var drops: [Drop] = []
-        var (offset, chain, position): (Int, String, Int) = (0, "", 0)
+        var offset: Int = 0
+        var chain: String = ""
+        var position: Int = 0
         while let entry = LegacyEntry(bytes[offset...], family) {
-            if let head = heads[offset] { (chain, position) = (head, 0) }
-            position += 1
-            if let own = entry.chainName { (chain, position) = (own, 0) }
+            chain = entry.chainName ?? heads[offset] ?? chain
+            // A built-in chain begins with its first rule, and a user's with an entry that is none.
+            position = entry.chainName != nil ? 0 : heads[offset] != nil ? 1 : position + 1
             if let target = entry.droppingTarget {
                 var drop = Drop(
                     chain: chain, position: policies.contains(offset) ? nil : position,
