@@ -66,9 +66,9 @@ package struct TraceReport: Codable, Sendable, Equatable {
         package var cause: String
         /// Nil for a rule if no command is safe to suggest.
         package var remedy: String?
-        /// It is another program's rule or policy, which waiting does not mend.
+        /// The obstacle is another program's rule or policy, which waiting does not mend.
         package var isForeignRule: Bool = false
-        /// It is, or may be, in a chain with which a CNI enforces NetworkPolicies.
+        /// The rule is, or may be, in a chain with which a CNI enforces NetworkPolicies.
         package var isNetworkPolicy: Bool = false
 
         private enum CodingKeys: String, CodingKey { case cause, remedy, isForeignRule, isNetworkPolicy }

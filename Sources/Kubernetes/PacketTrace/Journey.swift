@@ -28,7 +28,7 @@ struct Journey {
         case unrouted
         /// Something that is neither nftables nor iptables has kept it in that hook.
         case vanished(in: Ruleset.Chain.Hook)
-        /// It has left the machine, or was delivered to it.
+        /// The packet has left the machine, or was delivered to it.
         case passed
     }
 
@@ -55,7 +55,7 @@ struct Journey {
         let isStart: Bool = checkpoint?.isStart ?? true
         let label: TraceRules.Label? = isStart ? self.labels.removeValue(forKey: event.id) : self.positions[event.id]?.label
         guard let label, let packet = self.headers[event.id] else {
-            // It is not the probe, although an earlier packet with its id may have been.
+            // This packet is not the probe, although an earlier one with its id may have been.
             self.positions[event.id] = nil
             return
         }

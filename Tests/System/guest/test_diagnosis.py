@@ -20,7 +20,7 @@ pytestmark = pytest.mark.root
 
 def test_a_rule_of_each_program_is_named(guest_image, debs, world, directory, report):
     def problems(*options):
-        """The packages have another version than the controller's programs, of which `doctor` warns."""
+        """Only faults count, because the guest's packages may be another build than the controller's programs."""
         return [line for line in doctor(world["c1"], None, "--timeout=10", *options) if line.startswith("fault")]
 
     def is_well():

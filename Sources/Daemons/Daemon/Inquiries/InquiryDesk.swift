@@ -17,7 +17,7 @@ package actor InquiryDesk {
     private let logger: Logger
     /// By the probe's tag.
     private var watches: [UInt32: Watch] = [:]
-    /// Those who ask while it runs share its result.
+    /// Servers that ask while a diagnosis runs share its result.
     private var runningDiagnosis: Task<InquiryAnswer, Never>?
     private var inProgress: Int = 0
 
