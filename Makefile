@@ -79,7 +79,7 @@ upgrade:  ## upgrades and restarts a server with 5000 streams (needs root for re
 	@scripts/rehearse-upgrade exec --streams 5000 --who both
 	@scripts/rehearse-upgrade restart --streams 5000 --limit 2000
 
-bench:  ## measures beside HAProxy, wireguard-go and OpenVPN, 30 minutes (BENCH="--all", "--only bulk", ...)
+bench:  ## measures beside HAProxy, wireguard-go and OpenVPN, 40 minutes (BENCH="--all", "--only bulk", ...)
 	@$(call release_build,bench)
 	@bench/run $(BENCH)
 

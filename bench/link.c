@@ -1,10 +1,13 @@
 // A slow cable between two network namespaces: two TUN devices with this program in between. (For kernels without netem.)
 //
-//   link NAMESPACE:ADDRESS NAMESPACE:ADDRESS MBIT DELAY_MS QUEUE_BYTES LOSS_PERCENT SEED
+//   link NAMESPACE:ADDRESS NAMESPACE:ADDRESS MBIT DELAY_MS QUEUE_BYTES LOSS_PERCENT SEED [SCHEDULE SCHEDULE]
 //
 // The namespaces are files such as /run/netns/near, the ADDRESSes IPv4; each end gets a device "cable". Each way there
 // is a queue that sends MBIT * 10^6 bits a second and drops what finds it full, then a delay of DELAY_MS. Of all packets
 // that enter, LOSS_PERCENT are lost; which, SEED says. Says "ready" and runs until it is killed.
+//
+// From SIGUSR1 on, each way follows its SCHEDULE over and over; the first is for the way from the first end. A line of such a file
+// is "MILLISECONDS MBIT DELAY_MS QUEUE_BYTES". At 0 MBIT the queue waits. No packet overtakes another when the delay falls.
 //
 // When a packet leaves is computed when it enters, from the packet before it: that this program wakes up some
 // microseconds late delays a packet by as much, and none of those that follow.
@@ -17,6 +20,7 @@
 #include <net/if.h>
 #include <poll.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -39,18 +43,27 @@ struct packet {
     unsigned char bytes[MTU];
 };
 
+// How a way behaves for `duration` nanoseconds.
+struct step {
+    double bytes_per_nanosecond;
+    uint64_t duration, delay, queue_bytes;
+};
+
 // One direction. Packets from `head` to `tail` wait; those from `queued` on have not left the queue.
 struct way {
     int from, to;
     struct packet *ring;
     uint32_t head, queued, tail;
     uint64_t queue_bytes, random;
+    double loss;
+    // The step in which the newest packet leaves.
+    struct step step;
+    uint64_t step_ends;
+    struct step *schedule;
+    size_t step_count, next_step;
 };
 
-struct shape {
-    double nanoseconds_per_byte, loss;
-    uint64_t delay, queue_bytes;
-};
+static volatile sig_atomic_t is_schedule_due;
 
 _Noreturn static void fail(const char *format, ...) {
     va_list arguments;
@@ -108,20 +121,62 @@ static int open_end(char *end) {
     return device;
 }
 
+// -------------------------------------------------------------------------------------------------- the schedule
+
+static struct step make_step(double milliseconds, double mbit, double delay_ms, double queue_bytes) {
+    return (struct step){
+        .bytes_per_nanosecond = mbit / 8e3,
+        .duration = (uint64_t)(milliseconds * 1e6),
+        .delay = (uint64_t)(delay_ms * 1e6),
+        .queue_bytes = (uint64_t)queue_bytes,
+    };
+}
+
+static void read_schedule(struct way *way, const char *path) {
+    FILE *file = fopen(path, "r");
+    if (file == NULL) fail("cannot read %s: %m", path);
+    double milliseconds, mbit, delay_ms, queue_bytes, kilobits = 0;
+    while (fscanf(file, "%lf %lf %lf %lf", &milliseconds, &mbit, &delay_ms, &queue_bytes) == 4) {
+        way->schedule = reallocarray(way->schedule, way->step_count + 1, sizeof(struct step));
+        if (way->schedule == NULL) fail("out of memory");
+        way->schedule[way->step_count++] = make_step(milliseconds, mbit, delay_ms, queue_bytes);
+        kilobits += milliseconds * mbit;
+    }
+    if (!feof(file)) fail("%s:%zu: write MILLISECONDS MBIT DELAY_MS QUEUE_BYTES", path, way->step_count + 1);
+    if (kilobits <= 0) fail("%s never sends anything", path);
+    fclose(file);
+}
+
+static void note_signal(int number) { is_schedule_due = number == SIGUSR1; }
+
+// Returns when the queue has sent these bytes, if it begins at `start`.
+static uint64_t time_sent(struct way *way, double bytes, uint64_t start) {
+    for (;;) {
+        while (way->step_ends <= start) {
+            way->step = way->schedule[way->next_step++ % way->step_count];
+            way->step_ends += way->step.duration;
+        }
+        double room = (double)(way->step_ends - start) * way->step.bytes_per_nanosecond;
+        if (room >= bytes) return start + (uint64_t)(bytes / way->step.bytes_per_nanosecond);
+        bytes -= room;
+        start = way->step_ends;
+    }
+}
+
 // ----------------------------------------------------------------------------------------------------- the cable
 
 // Takes in whatever the kernel has to send.
-static void take_in(struct way *way, const struct shape *shape, uint64_t now) {
+static void take_in(struct way *way, uint64_t now) {
     while (way->tail - way->head < MAX_WAITING) {
         struct packet *packet = &way->ring[way->tail % MAX_WAITING];
         ssize_t size = read(way->from, packet->bytes, MTU);
         if (size <= 0) return;
-        if (next_random(&way->random) < shape->loss) continue;
-        if (way->queue_bytes + (uint64_t)size > shape->queue_bytes) continue;
+        if (next_random(&way->random) < way->loss) continue;
+        if (way->queue_bytes + (uint64_t)size > way->step.queue_bytes) continue;
         uint64_t before = way->queued == way->tail ? now : way->ring[(way->tail - 1) % MAX_WAITING].leaves;
         packet->size = (uint16_t)size;
-        packet->leaves = before + (uint64_t)((double)size * shape->nanoseconds_per_byte);
-        packet->arrives = packet->leaves + shape->delay;
+        packet->leaves = time_sent(way, (double)size, before);
+        packet->arrives = packet->leaves + way->step.delay;
         way->queue_bytes += (uint64_t)size;
         way->tail++;
     }
@@ -141,12 +196,13 @@ static uint64_t hand_over(struct way *way, uint64_t now) {
     return way->head == way->tail ? UINT64_MAX : way->ring[way->head % MAX_WAITING].arrives;
 }
 
-_Noreturn static void carry(struct way ways[2], const struct shape *shape) {
+_Noreturn static void carry(struct way ways[2]) {
     for (;;) {
         uint64_t now = now_nanoseconds(), next = UINT64_MAX;
         for (int index = 0; index < 2; index++) {
             hand_over(&ways[index], now);
-            take_in(&ways[index], shape, now);
+            if (is_schedule_due && ways[index].step_ends == UINT64_MAX) ways[index].step_ends = now;
+            take_in(&ways[index], now);
             uint64_t due = hand_over(&ways[index], now);
             if (due < next) next = due;
         }
@@ -158,21 +214,23 @@ _Noreturn static void carry(struct way ways[2], const struct shape *shape) {
 }
 
 int main(int count, char **words) {
-    if (count != 8) {
-        fputs("usage: link NAMESPACE:ADDRESS NAMESPACE:ADDRESS MBIT DELAY_MS QUEUE_BYTES LOSS_PERCENT SEED\n", stderr);
+    bool has_schedules = count == 10;
+    if (count != 8 && !has_schedules) {
+        fputs("usage: link NAMESPACE:ADDRESS NAMESPACE:ADDRESS MBIT DELAY_MS QUEUE_BYTES LOSS_PERCENT SEED [SCHEDULE SCHEDULE]\n",
+              stderr);
         return 64;
     }
-    struct shape shape = {
-        .nanoseconds_per_byte = 8e3 / atof(words[3]),
-        .delay = (uint64_t)(atof(words[4]) * 1e6),
-        .queue_bytes = strtoull(words[5], NULL, 10),
-        .loss = atof(words[6]) / 100,
-    };
+    if (atof(words[3]) <= 0) fail("MBIT must be more than 0");
+    if (has_schedules) signal(SIGUSR1, note_signal);
     struct way ways[2];
     int ends[2] = {open_end(words[1]), open_end(words[2])};
     for (int index = 0; index < 2; index++) {
         ways[index] = (struct way){.from = ends[index], .to = ends[1 - index], .ring = calloc(MAX_WAITING, sizeof(struct packet))};
         if (ways[index].ring == NULL) fail("out of memory");
+        ways[index].step = make_step(0, atof(words[3]), atof(words[4]), atof(words[5]));
+        ways[index].step_ends = UINT64_MAX;
+        ways[index].loss = atof(words[6]) / 100;
+        if (has_schedules) read_schedule(&ways[index], words[8 + index]);
         // Far apart, and never 0.
         ways[index].random = (strtoull(words[7], NULL, 10) * 2 + (uint64_t)index + 1) * 0x9e3779b97f4a7c15u;
     }
@@ -180,5 +238,5 @@ int main(int count, char **words) {
     prctl(PR_SET_TIMERSLACK, 1000);
     puts("ready");
     fflush(stdout);
-    carry(ways, &shape);
+    carry(ways);
 }

@@ -46,11 +46,12 @@ class Network(ConfiguredWorld):
 
 
 def lay(site: Site, loss_percent: float, queue_bytes: int = QUEUE_BYTES, round_trip_ms: int = ROUND_TRIP_MS,
-        mbit: int = MBIT) -> Network:
+        mbit: float = MBIT, schedules: tuple[Path, ...] = ()) -> Network:
     """Makes the namespaces and starts the cable."""
     _keep_processors_awake(site)
     network = Network(site, 2)
-    network.line(site.children, "cable", dict(zip(network.names, (FAR, NEAR))), mbit, round_trip_ms, queue_bytes, loss_percent)
+    network.line(site.children, "cable", dict(zip(network.names, (FAR, NEAR))), mbit, round_trip_ms, queue_bytes, loss_percent,
+                 schedules)
     return _add_routes(site, network)
 
 

@@ -3,7 +3,7 @@
 import statistics
 from dataclasses import dataclass
 
-from . import cable, pod_loss
+from . import access_lines, cable, pod_loss
 from .results import StageResults
 
 RESUME_MS = 50
@@ -60,6 +60,9 @@ def _goals() -> tuple[Goal, ...]:
           for loss in pod_loss.LOSS_PERCENTS),
         *(Goal(f"pod's request, {loss} % loss, to plain TCP", f"podloss{loss}_to_plain", 1.1, 1.25, of_ratio=False)
           for loss in pod_loss.LOSS_PERCENTS),
+        *(Goal(f"pods' downloads, {line.name}, to plain TCP", f"line_{line.name}_down", 0.9, 0.75, at_least=True)
+          for line in access_lines.LINES),
+        *(Goal(f"pod's round trip, {line.name}, to plain TCP", f"line_{line.name}_p50", 0.5, 1) for line in access_lines.LINES),
         *(Goal(f"Mbit/s of packets, 0.5 % loss, {count} at once", f"packetloss{count}_mbit", 70, 70, at_least=True, of_ratio=False)
           for count in (1, 8)),
         *(Goal(f"bulk {way}, OpenSSL to BoringSSL", f"tls_{way}1_gbit", 0.85, 0.85, at_least=True) for way in ("up", "down")),

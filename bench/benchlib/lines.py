@@ -60,13 +60,17 @@ def _connect_beside_upload(outer: Site, is_proxied: bool, seconds: float) -> dic
     return {"proxied_p50": result["p50_us"] / 1e3, "proxied_p99": result["p99_us"] / 1e3}
 
 
+def limit_buffers(ends: cable.Network, buffers: tuple[int, int] = DEFAULT_BUFFERS) -> None:
+    for end in (ends.near, ends.far):
+        subprocess.run([*end, "sysctl", "-qw", f"net.ipv4.tcp_wmem=4096 16384 {buffers[0]}",
+                        f"net.ipv4.tcp_rmem=4096 131072 {buffers[1]}"], check=True)
+
+
 def _download(outer: Site, side: str, count: int, buffers: tuple[int, int], seconds: float) -> float:
     """In Mbit/s. Each run has a new link, so that all sides begin with slow start."""
     with outer.part() as site:
         ends = cable.lay(site, 0, queue_bytes=12_500_000, round_trip_ms=200, mbit=500)
-        for end in (ends.near, ends.far):
-            subprocess.run([*end, "sysctl", "-qw", f"net.ipv4.tcp_wmem=4096 16384 {buffers[0]}",
-                            f"net.ipv4.tcp_rmem=4096 131072 {buffers[1]}"], check=True)
+        limit_buffers(ends, buffers)
         launcher = ("setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin") if side == UNPRIVILEGED else ()
         tunnel, bypass = _start_tunnel(site, ends, launcher=launcher)
         result = Load(site.load.program, ends.near).run("pump", bypass if side == PLAIN else tunnel, "down", count, seconds)

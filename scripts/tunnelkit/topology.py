@@ -115,14 +115,14 @@ class Topology:
             self.ip(name, f"address add {address}/24 dev {device}", f"link set {device} up")
 
     def line(self, children: Children, process: str, ends: dict[str, str], mbit: float, round_trip_ms: float, queue_bytes: int,
-             loss_percent: float = 0) -> None:
+             loss_percent: float = 0, schedules: Sequence[Path] = ()) -> None:
         """The same with a limit, delay and loss, between devices named `cable`. Not every kernel has netem."""
         program = children.log_path(process).with_name("link")
         if not program.exists():
             run("cc", "-O2", "-o", program, Path(__file__).resolve().parents[2] / "bench/link.c")
         children.log_path(process).unlink(missing_ok=True)
         places = [f"{self.namespace(name)}:{address}" for name, address in ends.items()]
-        children.start(process, [program, *places, mbit, round_trip_ms / 2, queue_bytes, loss_percent, 1])
+        children.start(process, [program, *places, mbit, round_trip_ms / 2, queue_bytes, loss_percent, 1, *schedules])
         wait_for("the line is up", lambda: "ready" in children.log_tail(process))
 
     @contextmanager
