@@ -44,10 +44,11 @@ def _enrol(directory: Path, number: int) -> dict[str, str]:
             "since": "2026-01-01T00:00:00.000Z"}
 
 
-def _start_server(network: cable.Network, workers: int) -> Machine:
+def start_servers(network: cable.Network, names: list[str], workers: int) -> Machine:
+    """Enrols w0 and the following workers, and returns the first server."""
     here = network.directory
-    network.plan_cluster(network.names[:1], [])
-    server = network.start(network.names[0])
+    network.plan_cluster(names, [])
+    server, *_ = [network.start(name) for name in names]
     network.wait("the server has its node address", server.node_address)
     backup = {"workers": [_enrol(here, number) for number in range(workers)], "settings": "kubernetes: {direct_links: true}"}
     (here / "backup.json").write_text(json.dumps(backup))
@@ -76,7 +77,7 @@ def _wait_for_links(site: Site, workers: list[Machine], count: int) -> None:
 def _raise_neighbours(site: Site) -> dict[str, tuple[Load, str]]:
     uplink = cable.lay(site, 0, UPLINK_MBIT * UPLINK_MS * 150, UPLINK_MS, UPLINK_MBIT)
     run(uplink.names[0], f"ip route add default dev cable congctl {site.congestion_control}")
-    _start_server(uplink, 2 * SITE_SIZE)
+    start_servers(uplink, uplink.names[:1], 2 * SITE_SIZE)
     sides = {}
     for number, name in enumerate((RELAYED, OURS)):
         sender, receiver, *_ = _start_site(site, uplink, number, is_direct=name == OURS)
@@ -97,7 +98,7 @@ def _transfer(side: tuple[Load, str], seconds: float) -> dict[str, float]:
 def _count(outer: Site, seconds: float) -> dict[str, float]:
     with outer.part() as site:
         network = cable.lay_lan(site, 1)
-        server = _start_server(network, FLEET)
+        server = start_servers(network, network.names, FLEET)
         workers = [worker for number in range(FLEET // SITE_SIZE) for worker in _start_site(site, network, number)]
 
         def sample(key: str) -> dict[str, float]:

@@ -49,7 +49,8 @@ def succeeds(command: list[str]) -> bool:
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
-def start_gotunnel(site: Site, network: cable.Network, offload: str = "on", cluster: str = "") -> Tunnel:
+def start_gotunnel(site: Site, network: cable.Network, offload: str = "on", cluster: str = "",
+                   wrapper: tuple[str, ...] = ()) -> Tunnel:
     """Node addresses need no apiserver, so none runs. `cluster` is for the server's section `kubernetes`."""
     service = f'services: {{raw: {{targets: ["{LOOPBACK}:{BACKEND_PORT}"]}}}}'
     forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: raw}}]'
@@ -57,7 +58,7 @@ def start_gotunnel(site: Site, network: cable.Network, offload: str = "on", clus
     network.plan_cluster([controller], workers)
     tunnel = Tunnel(site, devices=["gotunnel0"] * len(network.names), processes=network.names)
     for name in network.names:
-        launcher = ["env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}"]
+        launcher = ["env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}", *wrapper]
         keys = (f"node_network: true, {cluster}", service) if name == controller else ("node_network: true", forward)
         machine = network.start(name, *keys, launcher=launcher)
         network.wait(f"{name} has its node address", machine.node_address)
