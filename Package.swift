@@ -9,10 +9,17 @@ let oldTypeChecker: [String] = ["-Xfrontend", "-enable-constraint-solver-perform
 let oldTypeChecker: [String] = []
 #endif
 
+/// A compiler that is newer than the tested ones may have new warnings, which must not fail a user's build.
+#if compiler(>=6.4)
+let warningsAreErrors: Bool = Context.environment["CI"] == "true"
+#else
+let warningsAreErrors = true
+#endif
+
 // FAULTS compiles in the hooks with which tests break things on purpose; they are chosen at run time.
 let strict: [SwiftSetting] = [
-    .swiftLanguageMode(.v6), .treatAllWarnings(as: .error), .define("FAULTS", .when(configuration: .debug)),
-    .unsafeFlags(oldTypeChecker, .when(configuration: .debug)),
+    .swiftLanguageMode(.v6), .treatAllWarnings(as: warningsAreErrors ? .error : .warning),
+    .define("FAULTS", .when(configuration: .debug)), .unsafeFlags(oldTypeChecker, .when(configuration: .debug)),
 ]
 
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
@@ -384,7 +391,7 @@ let package = Package(
         tests(
             "TunnelPacketsTests",
             ["Addresses", "Support", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix"]),
-        tests("TunnelSessionTests", ["Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
+        tests("TunnelSessionTests", ["Addresses", "Support", "TunnelSession", "TunnelWire", "DequeModule", "NIOCore"]),
         tests(
             "TunnelTransportTests",
             [
@@ -395,6 +402,27 @@ let package = Package(
         tests("WorkloadsTests", ["Support", "TestKit", "Workloads", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]),
     ]
 )
+
+/// The dependencies of the dependencies, at the versions that were tested.
+let indirectPackages: [(name: String, version: Version, product: String)] = [
+    ("swift-algorithms", "1.2.1", "Algorithms"),
+    ("swift-async-algorithms", "1.1.4", "AsyncAlgorithms"),
+    ("swift-atomics", "1.3.0", "Atomics"),
+    ("swift-configuration", "1.4.0", "Configuration"),
+    ("swift-distributed-tracing", "1.7.3", "Tracing"),
+    ("swift-http-structured-headers", "1.7.0", "RawStructuredFieldValues"),
+    ("swift-metrics", "2.13.0", "Metrics"),
+    ("swift-nio-transport-services", "1.28.0", "NIOTransportServices"),
+    ("swift-numerics", "1.1.1", "RealModule"),
+    ("swift-service-context", "1.5.1", "ServiceContextModule"),
+    ("swift-system", "1.8.1", "SystemPackage"),
+]
+for (name, version, product) in indirectPackages {
+    package.dependencies.append(.package(url: "https://github.com/apple/" + name, exact: version))
+    // SwiftPM warns of a package that no target uses. This use applies to no build.
+    package.targets.first { $0.name == "gotunnelctl" }?.dependencies
+        .append(.product(name: product, package: name, condition: .when(platforms: [.windows])))
+}
 
 // The harness's own tests say nothing about the product, so they are compiled only on request (scripts/build --harness).
 if Context.environment["GOTUNNEL_HARNESS_TESTS"] == nil {

@@ -15,8 +15,8 @@ BUILDS = {
     "harness": "scripts/build --harness",
     "release": "scripts/build",
     "arm64": "scripts/build --cross gotunnelctl",
-    "tsan": "GOTUNNEL_TEST_TARGET=TunnelTransportTests swift build --product gotunnelPackageTests --sanitize thread"
-            " --scratch-path .build-tsan",
+    "tsan": "GOTUNNEL_TEST_TARGET=TunnelTransportTests swift build --build-system native --product gotunnelPackageTests"
+            " --sanitize thread --scratch-path .build-tsan",
     "fuzz": "scripts/fuzz build",
 }
 DEBUG, RELEASE, BOTH = ["debug"], ["release"], ["release", "debug"]
