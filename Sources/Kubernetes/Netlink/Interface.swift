@@ -28,6 +28,8 @@ package struct Interface: Sendable {
     private let sysctls: [UInt8]
     /// False if the kernel has no IPv6, or the sysctl `disable_ipv6` is set.
     package let hasIPv6: Bool
+    /// The packets that it was to send and has dropped, since it was created.
+    package let sendDrops: Int
 
     private static let headerLength = MemoryLayout<ifinfomsg>.size
     /// `DEVCONF_DISABLE_IPV6`, from <linux/ipv6.h>.
@@ -62,6 +64,8 @@ package struct Interface: Sendable {
         self.mtu = Int(attributes[IFLA_MTU]?.integer(UInt32.self) ?? 0)
         self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
         self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
+        let dropsOffset: Int = MemoryLayout<rtnl_link_stats64>.offset(of: \.tx_dropped) ?? 0
+        self.sendDrops = Int(clamping: attributes[IFLA_STATS64]?.dropFirst(dropsOffset).integer(UInt64.self) ?? 0)
         self.hasCarrier = attributes[IFLA_CARRIER]?.first == 1
         let families = NetlinkAttributes(attributes[IFLA_AF_SPEC])
         self.sysctls = Array(NetlinkAttributes(families[Int(AF_INET)])[IFLA_INET_CONF] ?? [])

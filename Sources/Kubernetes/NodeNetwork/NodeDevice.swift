@@ -238,6 +238,7 @@ package final class NodeDevice: Sendable {
         // The counters are only statistics. A missing table is restored next.
         if let counts = try? NodeKernel.refusedPorts() { self.state.withLock { $0.refused.update(counts) } }
         if let counts = try? NodeKernel.guardDrops() { self.state.withLock { $0.drops.update(counts, now: .now) } }
+        if let device = try? Interface.named(NodeNetworkSettings.interface) { self.packets.set(queueDrops: device.sendDrops) }
         let outcome: Result<NodeReconciler.Applied, KernelError> = self.reconciler.withLock { reconciler in
             let replacements: Int = reconciler.kernel.replacements
             let outcome = Result { () throws(KernelError) in try reconciler.enforce(input, hasLink: hasLink, opened: &opened) }

@@ -22,6 +22,7 @@ package final class PacketDevice: PacketSink, Sendable {
     private let rewrittenPorts = Mutex<[Int]>([])
     /// One for each consumer.
     private let channels = Mutex<[any Channel]>([])
+    private let queueDrops = Atomic<Int>(0)
     private let metrics: PacketMetrics = .shared
 
     package init() {}
@@ -78,6 +79,12 @@ package final class PacketDevice: PacketSink, Sendable {
 
     /// Names the UDP ports of overlays whose addresses netfilter may rewrite; see `OverlayChecksum`.
     package func set(rewrittenPorts ports: [Int]) { self.rewrittenPorts.withLock { $0 = ports } }
+
+    /// Takes the kernel's count of the packets that found the device's queue full. A new device counts from 0.
+    package func set(queueDrops total: Int) {
+        let before: Int = self.queueDrops.exchange(total, ordering: .relaxed)
+        self.metrics.dropped(.deviceQueue, total < before ? total : total - before)
+    }
 
     package func write(_ packets: ArraySlice<Packet>) {
         let (writer, endpoints) = self.output.withLock { $0 }

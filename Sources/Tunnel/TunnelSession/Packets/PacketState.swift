@@ -17,6 +17,8 @@ package enum PacketDrop: String, Sendable, CaseIterable {
     case noRoute = "no_route"
     /// The TUN device did not take it.
     case device
+    /// The TUN device's queue was full, because the daemon read it too slowly.
+    case deviceQueue = "device_queue"
 }
 
 /// A session's part in the node network.
