@@ -69,6 +69,22 @@ import Testing
         #expect(try gain(rate: 9e6) < 1)
     }
 
+    /// As on DSL, where an upload's queue delays the ACKs. A limit would hold the download to a seventh of the line.
+    @Test func aDipIsNotTakenForTheLinesRate() {
+        var pacer = Pacer()
+        func run(_ rounds: Range<Int64>, rate: Double, milliseconds: Int) {
+            let path = TCPSample(
+                roundTrip: .milliseconds(milliseconds), shortestRoundTrip: .milliseconds(20), delivered: 0, segment: 1_448,
+                congestionWindow: .max)
+            for round in rounds { pacer.endRound(path, rate: rate, now: Instant(nanoseconds: round * 100_000_000)) }
+        }
+        run(0..<10, rate: 6e6, milliseconds: 20)
+        run(10..<50, rate: 0.9e6, milliseconds: 100)
+        #expect(pacer.limit == nil)
+        run(50..<62, rate: 0.9e6, milliseconds: 100)
+        #expect(pacer.limit != nil)
+    }
+
     @Test func theLimitEndsWithTheTransfer() {
         var link = self.settled()
         link.limits.wrote(isFull: false, now: link.now + .seconds(1)) { nil }

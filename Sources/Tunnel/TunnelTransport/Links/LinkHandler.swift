@@ -153,7 +153,11 @@ final class LinkHandler: ChannelInboundHandler {
     /// Applies the limits that have changed to the channel.
     private func changeLimits(_ change: (inout LinkLimits) -> Void) {
         let before: (bound: UnsentBound, rate: Int?) = (self.unsent, self.limits.pacingRate)
+        let algorithm: AlgorithmChoice.Algorithm = self.limits.algorithm
         change(&self.limits)
+        if self.limits.algorithm != algorithm, let descriptor = self.context?.channel.descriptor {
+            CongestionControl.change(to: self.limits.algorithm, on: descriptor)
+        }
         if self.limits.pacingRate != before.rate {
             self.setOption(LinkOptions.pacingRateOption, self.limits.pacingRate ?? LinkOptions.unlimitedRate)
         }

@@ -5,11 +5,12 @@ import Glibc
 #endif
 
 /// The TCP congestion control of this process's links. All streams of a session share one connection, so with a loss-based
-/// algorithm they together get only the throughput of one flow. BBR does not treat loss as congestion.
+/// algorithm they together get only the throughput of one flow. BBR does not treat loss as congestion, so `auto` begins with it.
 package enum CongestionControl {
     private struct State {
         /// Nil: the kernel's default.
         var wanted: String?
+        var isAutomatic: Bool = false
         var newestLink: String?
     }
 
@@ -18,7 +19,7 @@ package enum CongestionControl {
     /// Sets the algorithm for new links.
     /// - Parameter setting: `auto`, `system`, or the name of an algorithm.
     package static func choose(_ setting: String) {
-        self.state.withLockedValue { $0 = State(wanted: self.algorithm(for: setting)) }
+        self.state.withLockedValue { $0 = State(wanted: self.algorithm(for: setting), isAutomatic: setting == "auto") }
     }
 
     /// The algorithm that the kernel reports for the newest link, or that the first link would get.
@@ -38,6 +39,11 @@ package enum CongestionControl {
     static func apply(to descriptor: CInt) {
         let name = self.set(self.state.withLockedValue { $0.wanted }, on: descriptor)
         self.state.withLockedValue { $0.newestLink = name ?? $0.newestLink }
+    }
+
+    /// Leaves a link alone if the operator has chosen its algorithm.
+    static func change(to algorithm: AlgorithmChoice.Algorithm, on descriptor: CInt) {
+        if self.state.withLockedValue({ $0.isAutomatic }) { _ = self.set(algorithm.rawValue, on: descriptor) }
     }
 
     private static func algorithm(for setting: String) -> String? {

@@ -9,6 +9,9 @@ struct ConnectionEstimator {
         var path: TCPSample
         /// What TCP has delivered, in bytes per second.
         var rate: Double
+        /// The same for the other direction.
+        var receiveRate: Double
+        var hasLoss: Bool
     }
 
     // MARK: How fast the socket takes bytes
@@ -89,8 +92,8 @@ struct ConnectionEstimator {
     /// A link that has not been full for this long, and for a whole round, is idle or stalled.
     private static let idleTime: Duration = .milliseconds(250)
 
-    /// Its start, the bytes delivered by then, and its minimum length.
-    private var round: (began: Instant, delivered: Int, length: Duration)?
+    /// Its start, TCP's counts by then, and its minimum length.
+    private var round: (began: Instant, before: TCPSample, length: Duration)?
     private var lastFull: Instant?
 
     /// Returns whether a transfer has ended. Its measurements do not apply to the next.
@@ -106,8 +109,12 @@ struct ConnectionEstimator {
         self.lastFull = now
         if let round, now - round.began < round.length { return nil }
         guard let path = sample() else { return nil }
-        if let round, path.delivered - round.delivered < Self.fewestSegments * path.segment { return nil }
-        defer { self.round = (now, path.delivered, max(Self.shortestRound, path.roundTrip)) }
-        return self.round.map { Round(path: path, rate: Double(path.delivered - $0.delivered) / (now - $0.began).inSeconds) }
+        if let round, path.delivered - round.before.delivered < Self.fewestSegments * path.segment { return nil }
+        defer { self.round = (now, path, max(Self.shortestRound, path.roundTrip)) }
+        guard let round else { return nil }
+        let seconds: Double = (now - round.began).inSeconds
+        return Round(
+            path: path, rate: Double(path.delivered - round.before.delivered) / seconds,
+            receiveRate: Double(path.received - round.before.received) / seconds, hasLoss: path.lost > round.before.lost)
     }
 }

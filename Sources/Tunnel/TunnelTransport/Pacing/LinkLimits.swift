@@ -11,9 +11,11 @@ struct LinkLimits {
     private(set) var unsent = UnsentBound()
     private var pacer = Pacer()
     private var estimator = ConnectionEstimator()
+    private var choice = AlgorithmChoice()
 
     /// The unit is bytes per second; nil means no limit.
     var pacingRate: Int? { self.pacer.limit }
+    var algorithm: AlgorithmChoice.Algorithm { self.choice.algorithm }
 
     /// Call after each write. The closures ask the kernel, and are called only when the answer matters.
     mutating func wrote(
@@ -23,11 +25,10 @@ struct LinkLimits {
         let isBacklogged: Bool = !isWritable || load == .fullAndNarrow && unsentBytes() > UnsentBound.range.lowerBound
         self.estimator.wrote(count, isFull: isBacklogged, capacity: self.unsent.bytes, now: now)
         self.unsent.follow(self.estimator.drainRate)
-        guard self.isPaced else { return }
         if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
-        if !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) {
-            self.pacer.endRound(round.path, rate: round.rate, now: now)
-        }
+        guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return }
+        if self.isPaced { self.pacer.endRound(round.path, rate: round.rate, now: now) }
+        self.choice.endRound(round, isPaced: self.pacer.limit != nil, now: now)
     }
 
     /// Call when the link becomes writable.

@@ -19,10 +19,14 @@ struct Pacer {
     }
 
     private var state = State.free(until: .distantPast)
+    /// The highest rate, and when the link last delivered half of it.
+    private var best: (rate: Double, nearedAt: Instant) = (0, .distantPast)
     private var backoff = Backoff(from: .milliseconds(250), to: .seconds(64), factor: 4)
 
     /// A limit that lasts this many rounds has worked, so the backoff is reset.
     private static let provenRounds = 256
+    /// A rate below half of the best must last this long before it is taken for the line's.
+    private static let dipTime: Duration = .seconds(5)
 
     /// In bytes per second, below 2^31; nil means no limit.
     var limit: Int? {
@@ -30,7 +34,9 @@ struct Pacer {
     }
 
     mutating func endRound(_ path: TCPSample, rate: Double, now: Instant) {
+        let isDip: Bool = self.isDip(rate, now: now)
         switch self.state {
+        case .free where isDip, .suspecting where isDip: break
         case .free(let until):
             // Wait one more round: the rate of the round in which the queue formed is not yet the bottleneck's.
             if now >= until, PacingControl(path, rate: rate) != nil { self.state = .suspecting }
@@ -45,6 +51,14 @@ struct Pacer {
                 self.state = .free(until: now + self.backoff.next())
             }
         }
+    }
+
+    /// A limit that began in a dip would outlast it, and could hold a download to the rate of an upload that fills a queue.
+    private mutating func isDip(_ rate: Double, now: Instant) -> Bool {
+        let isNearBest: Bool = rate >= self.best.rate / 2
+        guard isNearBest || now - self.best.nearedAt >= Self.dipTime else { return true }
+        self.best = (isNearBest ? max(rate, self.best.rate) : rate, now)
+        return false
     }
 
     /// The limit does not apply to the next transfer. A backoff continues.

@@ -40,18 +40,16 @@ package struct SocketBuffer {
     }
 
     /// Autotuning keeps a buffer above twice what a round trip needs.
-    /// - Parameter used: the memory of the send queue, or the bytes that are received in a round trip.
-    mutating func isCapped(size: Int, used: Int, on path: TCPSample) -> Bool {
+    mutating func isCapped(size: Int, isFull: Bool, on path: TCPSample) -> Bool {
         let hasGrown: Bool = size != self.lastSize
         self.lastSize = size
         // With a queue on the path, more in flight would only lengthen that.
-        return !hasGrown && (Self.leastSize..<Int(Self.liftedSize)).contains(size)
-            && Double(used) >= Double(size) * self.fullShare
+        return !hasGrown && isFull && (Self.leastSize..<Int(Self.liftedSize)).contains(size)
             && path.shortestRoundTrip >= Self.leastRoundTrip && path.roundTrip < path.shortestRoundTrip * 1.5
     }
 
-    /// A sender is woken when a third is free, and a receive window may be as little as half of the buffer.
-    private var fullShare: Double { self.direction == .send ? 0.65 : 0.45 }
+    /// A sender is woken when a third of its buffer is free. Autotuning keeps a receive window at most half full.
+    private static func isFull(_ used: Int, of room: Int) -> Bool { Double(used) >= Double(room) * 0.65 }
 
     /// Nil if the socket is closed.
     private static func memory(of socket: CInt) -> (receiveSize: Int, sendSize: Int, queued: Int)? {
@@ -64,18 +62,20 @@ package struct SocketBuffer {
 
     static func isSendBufferFull(of channel: any Channel) -> Bool {
         guard let memory = channel.descriptor.flatMap(Self.memory) else { return false }
-        return Double(memory.queued) >= Double(memory.sendSize) * SocketBuffer(.send).fullShare
+        return Self.isFull(memory.queued, of: memory.sendSize)
     }
 
     mutating func check(_ channel: any Channel) {
         self.unchecked = 0
         let isSend: Bool = self.direction == .send
         guard let socket = channel.descriptor, let info = TCPInfo.of(channel), let path = info.path,
-            let memory = Self.memory(of: socket),
-            self.isCapped(
-                size: isSend ? memory.sendSize : memory.receiveSize, used: isSend ? memory.queued : info.receivedPerRoundTrip,
-                on: path)
+            let memory = Self.memory(of: socket)
         else { return }
+        // How much of a receive buffer the kernel offers as the window depends on the network driver.
+        let isFull: Bool =
+            isSend
+            ? Self.isFull(memory.queued, of: memory.sendSize) : Self.isFull(info.receivedPerRoundTrip, of: info.receiveWindow)
+        guard self.isCapped(size: isSend ? memory.sendSize : memory.receiveSize, isFull: isFull, on: path) else { return }
         // The kernel doubles it.
         var size: CInt = Self.liftedSize / 2
         guard setsockopt(socket, SOL_SOCKET, isSend ? SO_SNDBUFFORCE : SO_RCVBUFFORCE, &size, 4) == 0 else {

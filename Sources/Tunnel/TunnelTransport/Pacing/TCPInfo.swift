@@ -20,6 +20,8 @@ struct TCPInfo {
 
     /// The most bytes that were read in one round trip.
     let receivedPerRoundTrip: Int
+    /// The largest window that this end offers, in bytes.
+    let receiveWindow: Int
 
     /// What `LinkMeter` needs besides `path`.
     struct Sending {
@@ -41,9 +43,9 @@ struct TCPInfo {
     /// Byte offsets of the `tcpi_` fields with these names.
     private enum Offset {
         static let sndMSS = 16, sacked = 28, lastDataRecv = 52, rtt = 68, sndCwnd = 80, bytesAcked = 120, minRTT = 148
-        static let retransmits = 2, rcvSpace = 96, rcvOoopack = 224, totalRetrans = 100, notsentBytes = 144
+        static let retransmits = 2, rcvSsthresh = 64, rcvSpace = 96, rcvOoopack = 224, totalRetrans = 100, notsentBytes = 144
         static let dataSegsOut = 156, deliveryRate = 160, bytesSent = 200, bytesRetrans = 208, dsackDups = 216, sndWnd = 228,
-            end = 232
+            bytesReceived = 128, end = 232
     }
 
     /// Nil if the channel is closed or not TCP. Call on the channel's event loop.
@@ -61,6 +63,7 @@ struct TCPInfo {
         guard bytes.count >= Offset.lastDataRecv + 4 else { return nil }
         self.quietTime = .milliseconds(field(Offset.lastDataRecv))
         self.receivedPerRoundTrip = bytes.count >= Offset.rcvSpace + 4 ? field(Offset.rcvSpace) : 0
+        self.receiveWindow = bytes.count >= Offset.rcvSsthresh + 4 ? field(Offset.rcvSsthresh) : 0
         self.retransmits = Int(bytes[Offset.retransmits])
         self.receivedOutOfOrder = bytes.count >= Offset.rcvOoopack + 4 ? field(Offset.rcvOoopack) : 0
         func count(_ offset: Int) -> Int { Int(clamping: bytes.load(fromByteOffset: offset, as: UInt64.self)) }
@@ -79,6 +82,7 @@ struct TCPInfo {
         self.path = TCPSample(
             roundTrip: .microseconds(field(Offset.rtt)), shortestRoundTrip: .microseconds(field(Offset.minRTT)),
             delivered: count(Offset.bytesAcked) + field(Offset.sacked) * field(Offset.sndMSS), segment: field(Offset.sndMSS),
-            congestionWindow: field(Offset.sndCwnd) * field(Offset.sndMSS))
+            congestionWindow: field(Offset.sndCwnd) * field(Offset.sndMSS), received: count(Offset.bytesReceived),
+            lost: self.sending?.retransmissions ?? field(Offset.totalRetrans))
     }
 }

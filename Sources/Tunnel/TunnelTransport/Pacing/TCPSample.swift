@@ -12,6 +12,10 @@ struct TCPSample {
     var segment: Int
     /// The unit is bytes, not segments.
     var congestionWindow: Int
+    /// Bytes received since the connection was opened.
+    var received: Int = 0
+    /// Segments that had to be retransmitted since then.
+    var lost: Int = 0
 
     /// The highest rate that the congestion window allows, in bytes per second.
     var highestRate: Double {

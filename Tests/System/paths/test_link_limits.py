@@ -1,0 +1,65 @@
+"""How a link and the device follow the load."""
+
+import json
+import re
+import signal
+import socket
+
+import pytest
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
+from tunnelkit.namespaces import network_namespace
+
+from .lines import SINK_PORT, join, sending, set_up
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("cc", "nft")]
+
+
+def busiest_link(name):
+    """What `ss` says of the connection with the other machine that has sent or received most."""
+    lines = run(name, "ss -HtimO ( sport = :17000 or dport = :17000 )").splitlines()
+    return max(lines, key=lambda line: sum(map(int, re.findall(r"bytes_(?:acked|received):(\d+)", line))))
+
+
+def test_what_the_devices_queue_drops_is_counted(world):
+    set_up(world)
+    join(world)
+    daemon = world.children.process("w1")
+    daemon.send_signal(signal.SIGSTOP)
+    with network_namespace("w1"), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
+        for _ in range(2_000):
+            sender.sendto(b"x", (world.node("c1"), SINK_PORT))
+    daemon.send_signal(signal.SIGCONT)
+    (device,) = json.loads(run("w1", "ip -json -stats link show gotunnel0"))
+    dropped = device["stats64"]["tx"]["dropped"]
+    assert dropped > 0
+    series = 'gotunnel_packets_dropped_total{reason="device_queue"}'
+    wait_for(f"{series} is {dropped}", lambda: world["w1"].admin.counter(series) == dropped)
+
+
+@pytest.mark.long
+def test_a_link_whose_round_trip_has_outgrown_bbr_takes_cubic_unless_bbr_is_configured(world):
+    set_up(world, round_trip_ms=60, mbit=10)
+    world["c1"].configure("congestion_control: bbr")
+    world.cable("shortcut", line="100.65.0.2", internet="100.65.0.1")
+    run("line", "sysctl -w net.ipv4.conf.all.rp_filter=0", "ip route add 203.0.113.0/24 via 100.65.0.1")
+    run("internet", "ip route add 198.51.100.0/25 via 100.65.0.2")
+    world["c1"].stop()
+    world["c1"].start()
+    join(world)
+    run("line", "ip route delete 203.0.113.0/24")
+    run("internet", "ip route delete 198.51.100.0/25")
+    with sending(world, "c1", "w1"):
+        wait_for("c1 has sent 4 MB", lambda: re.search(r"bytes_acked:([4-9]\d{6}|\d{8,})", busiest_link("c1")))
+        assert " bbr " in busiest_link("c1")
+    assert " bbr " in busiest_link("w1")
+    with sending(world, "w1", "c1"):
+        wait_for("the link of w1 uses cubic", lambda: " cubic " in busiest_link("w1"))
+
+
+@pytest.mark.long
+def test_a_receive_buffer_that_limits_a_long_line_is_enlarged(world):
+    set_up(world, sysctls={"w1": {"tcp_rmem": "4096 131072 1500000"}}, round_trip_ms=200, mbit=100)
+    join(world)
+    with sending(world, "c1", "w1"):
+        wait_for("the buffer has 64 MiB", lambda: f"rb{64 << 20}," in busiest_link("w1"))
