@@ -28,6 +28,21 @@ extension Packet {
         #expect(couple.acceptorEvents.isEmpty)
     }
 
+    @Test func packetsAloneNeedNoAnswer() throws {
+        var session = try Session.attached(.acceptor)
+        func needsAnswer(after bytes: ByteBuffer) throws -> Bool {
+            session.feed(bytes, now: .start)
+            while try session.nextEvent(now: .start) != nil {}
+            return session.takeWhetherInputNeedsAnswer()
+        }
+        let packet = Packet.udp(length: 100).frame()
+        var ping = ByteBuffer()
+        LinkFrames.write(.ping, 1, into: &ping)
+        let report = PathReport(locator: nil).frame()
+        let inputs = [ByteBuffer(), packet, ping, packet, try #require(report.getSlice(at: 0, length: report.readableBytes - 1))]
+        #expect(try inputs.map(needsAnswer) == [true, false, true, false, true])
+    }
+
     @Test func aFloodLosesItsOwnPacketsAndDelaysNoOtherFlow() throws {
         var session = try Session.attached(.dialer) { $0.packetQueue = 100_000 }
         for _ in 0..<1_000 { session.sendPacket(.udp(length: 1_400), now: .start) }

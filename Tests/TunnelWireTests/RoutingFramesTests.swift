@@ -18,6 +18,19 @@ import TunnelWire
         let messages: [(ControlMessage, UInt8, String)] = [
             (.inquiry(InquiryFrame(id: 7, body: ByteBuffer(string: "{}"))), 0xB6, "0000000000000007 7b7d"),
             (.answer(AnswerFrame(id: 7, body: ByteBuffer(string: "{}"))), 0xB7, "0000000000000007 7b7d"),
+            (
+                .pathChanges(
+                    ListChanges(
+                        from: PathReport(locator: nil, paths: [.init(address: 1, problem: ""), .init(address: 2, problem: "")]),
+                        to: PathReport(locator: nil, paths: [.init(address: 2, problem: ""), .init(address: 3, problem: "a")]))),
+                0xB8, "0001 00000001 00 0001 00000003 0161"
+            ),
+            (
+                .introductionChanges(
+                    ListChanges(
+                        from: Introductions(isEnabled: true, workers: [granted]),
+                        to: Introductions(isEnabled: true, workers: [denied]))), 0xB9, "0001 00000004 01 0001 00000003 00 01"
+            ),
             (.introductions(detailed), 0xB3, "05 0000 0007 0000 0001 04 3a3a2f30"),
             // What is new follows all that version 0.4.0 reads.
             (.paths(PathReport(locator: dualStack)), 0xB2, "05 0001 00 00 0000 0000 11 01 " + ipv6Bytes),

@@ -45,10 +45,12 @@ package enum MessageChecks {
                 ?? Self.controlMessage(.pods, input)
         case 24:
             Self.roundTrip(NodeNetworkInfo.self, input, texts: { [$0.problem] }) ?? Self.controlMessage(.nodeNetwork, input)
-        case 25: Self.roundTrip(PathReport.self, input, texts: { $0.paths.map(\.problem) }) ?? Self.controlMessage(.paths, input)
+        case 25:
+            Self.roundTrip(PathReport.self, input, texts: { $0.paths.map(\.problem) }) ?? Self.controlMessage(.paths, input)
+                ?? Self.controlMessage(.pathChanges, input)
         case 26:
             Self.roundTrip(Introductions.self, input, names: { $0.workers.compactMap(\.name) })
-                ?? Self.controlMessage(.introductions, input)
+                ?? Self.controlMessage(.introductions, input) ?? Self.controlMessage(.introductionChanges, input)
         case 27:
             Self.roundTrip(LinkUsage.self, input) ?? Self.controlMessage(.usage, input) ?? Self.controlMessage(.inquiry, input)
                 ?? Self.controlMessage(.answer, input)

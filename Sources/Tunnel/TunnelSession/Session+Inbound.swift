@@ -19,11 +19,19 @@ extension Session {
                 case .data(let stream, let bytes): try self.onData(stream, bytes)
                 case .frame(let header, let payload): try self.onFrame(header, payload, now: now, pool: pool)
                 }
+            if case .packet? = event { return event }
+            self.hasInputToAnswer = true
             if let event { return event }
         }
         self.acks.received(self.decoder.received, now: now)
         try self.checkControlFlood()
         return nil
+    }
+
+    /// Whether what has arrived since the last call may have made a frame or a timer due. Packets alone never do.
+    package mutating func takeWhetherInputNeedsAnswer() -> Bool {
+        defer { self.hasInputToAnswer = false }
+        return self.hasInputToAnswer || self.acks.deadline != nil
     }
 
     private mutating func onFrame(

@@ -40,6 +40,8 @@ package struct Session: Sendable {
     /// Like `wantingRead`, for relays.
     var relaysWantingRead: Deque<StreamID> = []
     var pongMark: UInt64?
+    /// A link was attached, or a frame other than a packet has arrived, since the driver last asked.
+    var hasInputToAnswer: Bool = false
     /// The reused buffer of the last ACK, PING or PONG.
     var lastLinkFrame = ByteBuffer()
     var nextStream: StreamID
@@ -218,6 +220,7 @@ package struct Session: Sendable {
             self.replayedBytes += self.replay.unacknowledged
         }
         self.isAttached = true
+        self.hasInputToAnswer = true
         self.detachedAt = nil
         self.acks.linkAttached(self.received)
         self.inFlight.linkAttached(now: now)
@@ -284,16 +287,18 @@ package struct Session: Sendable {
         case .services: self.dropUnsent(.services)
         case .peers: self.dropUnsent(.peers)
         case .nodeNetwork: self.dropUnsent(.nodeNetwork)
+        case .paths: self.dropUnsent(.paths, .pathChanges)
+        case .introductions: self.dropUnsent(.introductions, .introductionChanges)
         default: break
         }
         self.enqueueControl(message.frame())
     }
 
     /// Each message of these types supersedes the previous one, and without a link they would pile up.
-    private mutating func dropUnsent(_ type: FrameType) {
+    private mutating func dropUnsent(_ types: FrameType...) {
         var dropped = 0
         self.control.removeAll { frame in
-            guard frame.frameHeader?.type == type else { return false }
+            guard let type = frame.frameHeader?.type, types.contains(type) else { return false }
             dropped += frame.readableBytes
             return true
         }

@@ -40,6 +40,8 @@ package enum FrameType: UInt8, Sendable {
     case report = 0xB5
     case inquiry = 0xB6
     case answer = 0xB7
+    case pathChanges = 0xB8
+    case introductionChanges = 0xB9
 
     // The link (unsequenced, stream 0)
     case ack = 0x41
@@ -76,7 +78,8 @@ package enum FrameType: UInt8, Sendable {
         case .datagram: (.stream, Limits.datagram)
         case .goAway, .resumeWindow, .move, .backup, .usage: (.session, Limits.streamControl)
         case .register, .registered, .services, .peers, .routes, .node, .dead, .elsewhere, .podsQuery, .pods, .gossip, .cluster,
-            .request, .response, .nodeNetwork, .paths, .introductions, .report, .inquiry, .answer, .packet:
+            .request, .response, .nodeNetwork, .paths, .introductions, .pathChanges, .introductionChanges, .report, .inquiry,
+            .answer, .packet:
             (.session, Limits.framePayload)
         case .ack, .ping, .pong, .quickAck, .heartbeat, .flowMove: (.session, Limits.unsequenced)
         case .close: (.handshake, Limits.unsequenced)

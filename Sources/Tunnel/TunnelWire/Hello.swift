@@ -116,6 +116,8 @@ package enum HelloCapability {
     package static let packetsBothWays: UInt64 = 131_072
     /// The sender answers INQUIRY or, as a server, ``LinkRequest/Kind/inquire``.
     package static let inquiries: UInt64 = 262_144
+    /// The sender understands ``ListChanges``.
+    package static let listChanges: UInt64 = 524_288
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.

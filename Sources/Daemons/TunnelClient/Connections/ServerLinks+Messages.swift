@@ -45,7 +45,9 @@ extension ServerLinks {
             connection.introductions = introductions
             self.introductionsChanged()
         case .inquiry(let frame): self.onInquiry?(frame, connection)
-        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip, .usage, .report, .answer: break
+        case .register, .routes, .paths, .podsQuery, .elsewhere, .resumeWindow, .gossip, .usage, .report, .answer,
+            .pathChanges, .introductionChanges:
+            break
         }
     }
 

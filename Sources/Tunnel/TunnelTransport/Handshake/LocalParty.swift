@@ -35,7 +35,7 @@ package struct LocalParty: Sendable {
             capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
             | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
             | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6 | HelloCapability.pairSignals
-            | HelloCapability.usage | HelloCapability.inquiries
+            | HelloCapability.usage | HelloCapability.inquiries | HelloCapability.listChanges
         if self.role == .server { hello.capabilities |= HelloCapability.timelines | HelloCapability.packetsBothWays }
         hello.timeline = self.timeline.id
         return hello

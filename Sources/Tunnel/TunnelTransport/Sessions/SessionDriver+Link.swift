@@ -35,7 +35,7 @@ extension SessionDriver: LinkOwner {
         self.flushSockets()
         if let sample = self.session.takeRoundTripSample() { self.environment.metrics.roundTripSeconds.observe(sample.inSeconds) }
         self.reportHeartbeat()
-        self.planPump()
+        if self.session.takeWhetherInputNeedsAnswer() { self.planPump() } else { self.meterIfBusy() }
     }
 
     func linkBecameWritable(_ link: LinkHandler) {
@@ -79,7 +79,8 @@ extension SessionDriver: LinkOwner {
         case .control(.gossip) where !(self.delegate is any GossipReceiver):
             throw WireError(.unexpected, "GOSSIP on a session that is not between servers")
         case .control(.usage(let usage)): self.received(usage)
-        case .control(let message): self.delegate?.session(self, received: message)
+        case .control(let message):
+            if let whole = self.workerLists.expand(message) { self.delegate?.session(self, received: whole) }
         case .closed(let close):
             self.deliver(&packets)
             self.linkClosedByPeer(close)

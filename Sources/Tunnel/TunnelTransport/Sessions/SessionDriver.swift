@@ -73,6 +73,7 @@ package final class SessionDriver {
     var unpumpedDatagramBytes = 0
     /// From the peer's HELLO on the last link. Until a thawed session has a link, the peer is assumed to have all.
     package private(set) var peerCapabilities = UInt64.max
+    var workerLists = WorkerLists()
     var peerUpgrade: PeerUpgrade = .none
     /// Dials in progress for the peer's streams. Updated by the code that starts them.
     package var dials = 0
@@ -173,6 +174,7 @@ package final class SessionDriver {
         }
         self.detachLink()
         self.peerCapabilities = capabilities
+        self.workerLists.linkAttached(peerCapabilities: capabilities)
         self.peerUpgrade.linkAttached(now: self.environment.now)
         self.session.peerCarriesFlows(capabilities & HelloCapability.datagrams != 0)
         let replayedBefore = self.session.replayedBytes
@@ -223,7 +225,7 @@ package final class SessionDriver {
     // MARK: Control and status
 
     package func send(_ message: ControlMessage) {
-        self.session.send(message)
+        self.session.send(self.workerLists.shorten(message))
         self.planPump()
     }
 
