@@ -13,6 +13,8 @@ from .packet_tunnels import BACKEND_PORT, start_gotunnel
 from .routes import start_raw_backend
 
 ROLES: tuple[str, str] = ("server", "client")
+EVENT_LOOP: str = "$s8NIOPosix19SelectableEventLoopC3runyyKF"
+"""SwiftNIO's SelectableEventLoop.run(), as the symbol table has it."""
 PROFILES: Path = Path(__file__).resolve().parents[1] / "results"
 """callgrind.server and callgrind.client stay there, for callgrind_annotate."""
 
@@ -36,8 +38,15 @@ def _count(outer: Site, seconds: float) -> dict[str, float]:
         figures = {}
         for role, pid in zip(ROLES, pids, strict=True):
             profile = shutil.copyfile(site.directory / f"profile.{pid}.1", PROFILES / f"callgrind.{role}")
-            figures[f"instructions_{role}"] = int(profile.read_text().rpartition("totals:")[2]) / round_trips
+            figures[f"instructions_{role}"] = _in_event_loops(profile) / round_trips
         return figures
+
+
+def _in_event_loops(profile: Path) -> int:
+    """Other threads check the kernel's rules and the configuration now and then, which is no cost of a packet."""
+    table = output_of(["callgrind_annotate", "--inclusive=yes", profile])
+    row = next(row for row in table.splitlines() if EVENT_LOOP in row)
+    return int(row.split()[0].replace(",", ""))
 
 
 def _obstacle() -> str:
@@ -45,6 +54,6 @@ def _obstacle() -> str:
 
 
 STAGE: Stage = Stage("a round trip in VXLAN", (OURS,), None, (
-    Measure("instructions", "the instructions of a one-byte round trip in VXLAN, outside the kernel",
+    Measure("instructions", "the instructions of a one-byte round trip in VXLAN, in the event loops",
             tuple(Figure(f"instructions_{role}", role, "instructions") for role in ROLES), _count, _obstacle),
 ), lambda site: {OURS: site}, short=Pace(1, 10.0), long=Pace(3, 20.0))
