@@ -22,7 +22,7 @@ extension DirectLinks: HolePuncher.Host {
                 candidates[...], of: address, key: key,
                 failures: candidates.isEmpty ? [self.scope.reasonForNoCandidate(locator)] : [])
         }
-        self.reconcile()
+        self.dialsChanged()
     }
 
     /// For a pair with a link and traffic: the addresses that have no link, so that there is something to compare, and those
@@ -48,7 +48,7 @@ extension DirectLinks: HolePuncher.Host {
         guard let candidate = candidates.first, self.table.pairs[address]?.link == .dialling else {
             let now: Instant = self.now
             self.table.pairs[address]?.dialFailed(failures.joined(separator: "; "), now: now)
-            self.reconcile()
+            self.dialsChanged()
             return
         }
         func next(after failure: String?) {

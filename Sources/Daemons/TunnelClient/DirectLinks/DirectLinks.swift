@@ -30,6 +30,8 @@ final class DirectLinks {
     /// connections inside retransmit for the second time.
     private static let tickInterval: Duration = .milliseconds(100)
     private static let watchTime: Duration = .milliseconds(500)
+    /// Making a report takes longer with each pair, and so does the pause after it. Reporting thus costs a fixed share of a core.
+    private static let reportPausePerPair: Duration = .milliseconds(5)
 
     var table = PairTable()
     /// By the other worker's address; only while there is a session.
@@ -52,6 +54,8 @@ final class DirectLinks {
     private let file: IntroductionFile
     private let metrics: PathMetrics
     private let timers = (dial: TimerQueue.Timer(), tick: TimerQueue.Timer(), upkeep: TimerQueue.Timer())
+    private let reportTimer = TimerQueue.Timer()
+    private var nextReport: Instant = .distantPast
 
     init(
         servers: any Servers, packets: ClientPackets, port: WorkerPort, party: LocalParty, tls: TLSContext,
@@ -175,7 +179,7 @@ final class DirectLinks {
                 self.log(
                     "the path to a worker has changed", address,
                     ["address": "\(links.chosenAddress ?? "servers")", "reason": "\(links.choice)"])
-                self.publish()
+                self.publishSoon()
             }
             if pair.packets >= PairTable.packetThreshold { self.dialAlternatives(to: address) }
             self.planTick()
@@ -219,13 +223,29 @@ final class DirectLinks {
         if !self.servers.settings.isDialled {
             if self.isActive { self.port.open() } else { self.port.close() }
         }
-        if self.isActive, let due = self.table.pairs.values.compactMap(\.due).min() {
+        self.dialsChanged()
+    }
+
+    /// The part of `reconcile` that a dial needs when it begins or fails.
+    func dialsChanged() {
+        guard !self.isStopped else { return }
+        if self.isActive, let due = self.table.pairs.values.lazy.compactMap(\.due).min() {
             self.set(self.timers.dial, at: due) { $0.dialDue() }
         }
-        self.publish()
+        self.publishSoon()
+    }
+
+    private func publishSoon() {
+        guard self.reportTimer.deadline == nil else { return }
+        if self.now >= self.nextReport {
+            self.publish()
+        } else {
+            self.set(self.reportTimer, at: self.nextReport) { $0.publish() }
+        }
     }
 
     private func publish() {
+        self.nextReport = self.now + Self.reportPausePerPair * self.table.pairs.count
         let locator = Locator(
             port: self.port.problem == nil ? UInt16(self.port.address.port) : 0,
             locals: self.scope.lans.ipv4.filter { self.scope.verdict(on: IPAddress(ipv4: $0.address)) != .avoided },
