@@ -36,7 +36,7 @@ import Testing
         var link = self.settled()
         link.capacity *= factor
         link.run(seconds: 1)
-        #expect(link.run(seconds: 10).share > 0.97)
+        #expect(link.run(seconds: factor < 0.5 ? 35 : 10).share > 0.97)
         #expect(link.run(seconds: 5).delay < 6)
     }
 
@@ -78,10 +78,10 @@ import Testing
                 congestionWindow: .max)
             for round in rounds { pacer.endRound(path, rate: rate, now: Instant(nanoseconds: round * 100_000_000)) }
         }
-        run(0..<10, rate: 6e6, milliseconds: 20)
-        run(10..<50, rate: 0.9e6, milliseconds: 100)
+        run(0..<20, rate: 6e6, milliseconds: 20)
+        run(20..<310, rate: 0.9e6, milliseconds: 100)
         #expect(pacer.limit == nil)
-        run(50..<62, rate: 0.9e6, milliseconds: 100)
+        run(310..<322, rate: 0.9e6, milliseconds: 100)
         #expect(pacer.limit != nil)
     }
 

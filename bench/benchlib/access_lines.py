@@ -24,7 +24,8 @@ Delay over Cellular Networks" (NSDI 2013), and published with Mahimahi."""
 SIDES: tuple[str, ...] = (PLAIN, WIREGUARD, OURS)
 PORTS: dict[str, int] = {"down": 5201, "up": 5202}
 PROBES_PER_SECOND: int = 25
-JUMPS: tuple[tuple[int, int], ...] = ((40, 15), (5, 25), (5, 25), (40, 45), (5, 45), (40, 25), (10, 45), (5, 25), (5, 25), (40, 25))
+JUMPS: tuple[tuple[int, int], ...] = (
+    (40, 15), (5, 25), (5, 25), (40, 45), (5, 45), (40, 25), (10, 45), (5, 25), (5, 25), (40, 25))
 """Each has the Mbit/s and the one-way delay in milliseconds."""
 
 
@@ -118,8 +119,8 @@ def _run(outer: Site, side: str, line: Line, seconds: float) -> dict[str, float]
         ends = lay(site, line)
         address = _start_side(site, ends, side)
         site.children.process("cable").send_signal(signal.SIGUSR1)
-        transfers = {direction: running.enter_context(load.started([*ends.near, *_transfer(site, line, direction, address, seconds)]))
-                     for direction in line.directions}
+        commands = {way: [*ends.near, *_transfer(site, line, way, address, seconds)] for way in line.directions}
+        transfers = {way: running.enter_context(load.started(command)) for way, command in commands.items()}
         prober = load.Load(site.load.program, ends.near)
         probes = prober.run("call", f"{address}:{packet_tunnels.BACKEND_PORT}", PROBES_PER_SECOND, seconds)
         figures = {direction: _mbit_received(load.output_of(process)) for direction, process in transfers.items()}
@@ -130,8 +131,8 @@ def _run(outer: Site, side: str, line: Line, seconds: float) -> dict[str, float]
 def _measure(line: Line) -> Measure:
     key = f"line_{line.name}"
     return Measure(f"line-{line.name}", f"pods on {line.about}", (
-        *(Figure(f"{key}_{direction}", f"{line.name}, {line.connections} {direction}loads", "Mbit/s", more_is_better=True, digits=1)
-          for direction in line.directions),
+        *(Figure(f"{key}_{way}", f"{line.name}, {line.connections} {way}loads", "Mbit/s", more_is_better=True, digits=1)
+          for way in line.directions),
         Figure(f"{key}_p50", "  round trip beside them, p50", "ms"),
         Figure(f"{key}_p99", "  p99", "ms"),
     ), lambda side, seconds: side(line, seconds), line.obstacle)

@@ -24,6 +24,8 @@ def _count(outer: Site, seconds: float) -> dict[str, float]:
         ends = cable.lay_veth(site)
         callgrind = ("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={site.directory}/profile.%p")
         pod, _ = add_vxlan(site, ends.hosts, start_gotunnel(site, ends, wrapper=callgrind))
+        # Without an apiserver, the server would keep looking for one.
+        ends.start_apiservers()
         start_raw_backend(site, f"0.0.0.0:{BACKEND_PORT}", ends.far)
         wait_for_pod(site, OURS, ends.near, pod)
         pids = [str(site.children.process(name).pid) for name in ends.names]

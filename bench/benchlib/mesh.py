@@ -73,7 +73,7 @@ class Mesh:
         self.site.children.stop("w2")
 
     def _counters(self) -> dict[str, tuple[float, float]]:
-        """For each machine but the one that is revoked: the kB that it has sent, with all headers, and its daemon's CPU seconds."""
+        """For each machine but the revoked one: the kB that it has sent, with all headers, and its daemon's CPU seconds."""
         counters = {}
         for name in {*self.controllers, *self.workers} - {"w2"}:
             process = self.site.children.process(name)

@@ -31,12 +31,17 @@ package struct LanePlan: Sendable {
     /// - Parameter bytes: all that the main link has carried so far.
     package init(bytes: Int, now: Instant) { self.window = (now, bytes) }
 
+    /// Whether `observe` has anything to decide. Most packets need not gather its arguments.
+    package func isDue(bytes: Int, now: Instant) -> Bool {
+        bytes - self.window.bytes >= Self.busyBytes || now - self.window.start > Self.busyWindow
+    }
+
     /// Returns whether to dial now.
     /// - Parameter roundTrip: the shortest of the main link.
     package mutating func observe(bytes: Int, roundTrip: Duration?, now: Instant) -> Bool {
+        guard self.isDue(bytes: bytes, now: now) else { return false }
         let elapsed: Duration = now - self.window.start
         let count: Int = bytes - self.window.bytes
-        guard count >= Self.busyBytes || elapsed > Self.busyWindow else { return false }
         self.window = (now, bytes)
         guard Double(count) >= Double(Self.busyBytes) * max(1, elapsed / Self.busyWindow) else { return false }
         self.busyAt = now

@@ -127,11 +127,12 @@ struct Path: Sendable {
 
 /// The delay before a hedge: three times the usual latency, clamped to between 50 ms and 1 s.
 enum HedgeDelay {
+    static let shortest: Duration = .milliseconds(50)
     static let longest: Duration = .seconds(1)
 
     static func after(_ usual: Duration?, unknown: Duration) -> Duration {
         guard let usual else { return unknown }
-        return min(max(usual * 3, .milliseconds(50)), Self.longest)
+        return min(max(usual * 3, Self.shortest), Self.longest)
     }
 
     /// The weights of RFC 6298.

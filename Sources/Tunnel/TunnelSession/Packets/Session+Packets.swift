@@ -33,7 +33,9 @@ extension Session {
 
     /// Packets are not acknowledged, so only a PING shows whether the path still works.
     package mutating func probeIfQuiet(now: Instant) {
-        guard self.isAttached, !self.isProbing, now - self.heartbeat.lastHeard >= self.answerTimeout else { return }
+        let silence: Duration = now - self.heartbeat.lastHeard
+        // The first comparison spares a busy link the arithmetic of the second.
+        guard self.isAttached, !self.isProbing, silence >= HedgeDelay.shortest, silence >= self.answerTimeout else { return }
         self.packets.probedAt = now
         self.heartbeat.probe()
     }

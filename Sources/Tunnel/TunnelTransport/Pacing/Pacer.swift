@@ -19,14 +19,16 @@ struct Pacer {
     }
 
     private var state = State.free(until: .distantPast)
-    /// The highest rate, and when the link last delivered half of it.
+    /// A shaper lets a burst pass at any speed, so one round says little. The unit is bytes per second.
+    private var smoothedRate: Double = 0
+    /// The highest smoothed rate, and when the link last delivered half of it.
     private var best: (rate: Double, nearedAt: Instant) = (0, .distantPast)
     private var backoff = Backoff(from: .milliseconds(250), to: .seconds(64), factor: 4)
 
     /// A limit that lasts this many rounds has worked, so the backoff is reset.
     private static let provenRounds = 256
     /// A rate below half of the best must last this long before it is taken for the line's.
-    private static let dipTime: Duration = .seconds(5)
+    private static let dipTime: Duration = .seconds(30)
 
     /// In bytes per second, below 2^31; nil means no limit.
     var limit: Int? {
@@ -53,11 +55,13 @@ struct Pacer {
         }
     }
 
-    /// A limit that began in a dip would outlast it, and could hold a download to the rate of an upload that fills a queue.
+    /// A limit that began in a dip could outlast it. The target delay of a slow link is so long that an upload's queue, or a longer
+    /// path, passes for the link's own, and the rate then stays where it is.
     private mutating func isDip(_ rate: Double, now: Instant) -> Bool {
+        self.smoothedRate += (rate - self.smoothedRate) / 16
         let isNearBest: Bool = rate >= self.best.rate / 2
         guard isNearBest || now - self.best.nearedAt >= Self.dipTime else { return true }
-        self.best = (isNearBest ? max(rate, self.best.rate) : rate, now)
+        self.best = (isNearBest ? max(self.smoothedRate, self.best.rate) : rate, now)
         return false
     }
 

@@ -65,8 +65,10 @@ final class Lane {
     }
 
     private func dialIfBusy(_ main: SessionDriver) {
-        guard let dial = main.dialLane, let link = main.link, main.peerCapabilities & HelloCapability.lanes != 0,
-            self.plan.observe(bytes: main.linkBytes, roundTrip: main.session.shortestRoundTrip(), now: self.environment.now)
+        let now: Instant = .now
+        guard self.plan.isDue(bytes: main.linkBytes, now: now), let dial = main.dialLane, let link = main.link,
+            main.peerCapabilities & HelloCapability.lanes != 0,
+            self.plan.observe(bytes: main.linkBytes, roundTrip: main.session.shortestRoundTrip(), now: now)
         else { return }
         dial { [weak main, weak link] dialed in
             guard let dialed, let main, let link, link === main.link else {
