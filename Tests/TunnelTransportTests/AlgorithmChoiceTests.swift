@@ -3,60 +3,72 @@ import Testing
 
 @testable import TunnelTransport
 
-/// The path's shortest round trip is 30 ms.
+/// The path's shortest round trip is 30 ms. Windows and rates are shares of those at the start.
 @Suite struct AlgorithmChoiceTests {
     private var choice = AlgorithmChoice()
     private var now = Instant(nanoseconds: 0)
 
+    init() { self.run(rounds: 10, milliseconds: 35) }
+
     @discardableResult
     private mutating func run(
-        rounds: Int, milliseconds: Int, received: Double = 0.05, hasLoss: Bool = false, isPaced: Bool = false
+        rounds: Int, milliseconds: Int, window: Double = 1, rate: Double = 1, received: Double = 0.05, hasLoss: Bool = false,
+        isPaced: Bool = false
     ) -> AlgorithmChoice.Algorithm {
         let path = TCPSample(
             roundTrip: .milliseconds(milliseconds), shortestRoundTrip: .milliseconds(30), delivered: 0, segment: 1_448,
-            congestionWindow: .max)
+            congestionWindow: Int(window * 100_000))
         for _ in 0..<rounds {
             self.now = self.now + path.roundTrip
             self.choice.endRound(
-                .init(path: path, rate: 1e6, receiveRate: received * 1e6, hasLoss: hasLoss), isPaced: isPaced, now: self.now)
+                .init(path: path, rate: rate * 1e6, receiveRate: received * 1e6, hasLoss: hasLoss), isPaced: isPaced,
+                now: self.now)
         }
         return self.choice.algorithm
     }
 
-    @Test mutating func aRoundTripBeyondBBRsWindowGetsCubicUntilThereIsLoss() {
-        #expect(self.run(rounds: 100, milliseconds: 60) == .bbr)
-        #expect(self.run(rounds: 4, milliseconds: 90) == .cubic)
-        #expect(self.run(rounds: 100, milliseconds: 30) == .cubic)
+    /// BBR's window follows the rate after ten rounds.
+    @discardableResult
+    private mutating func decline(received: Double = 0.05) -> AlgorithmChoice.Algorithm {
+        self.run(rounds: 10, milliseconds: 100, rate: 0.7, received: received)
+        return self.run(rounds: 4, milliseconds: 100, window: 0.7, rate: 0.5, received: received)
+    }
+
+    @Test mutating func aWindowThatCostsThroughputGetsCubicForThirtySeconds() {
+        #expect(self.decline() == .cubic)
+        #expect(self.run(rounds: 290, milliseconds: 100) == .cubic)
+        #expect(self.run(rounds: 10, milliseconds: 100) == .bbr)
+    }
+
+    @Test mutating func aLineThatHasBecomeSlowerKeepsBBR() {
+        #expect(self.run(rounds: 10, milliseconds: 300, rate: 0.2) == .bbr)
+        #expect(self.run(rounds: 100, milliseconds: 80, window: 0.25, rate: 0.2) == .bbr)
+    }
+
+    @Test mutating func neitherBBRsOwnPauseNorThePacerIsADecline() {
+        self.run(rounds: 10, milliseconds: 100)
+        #expect(self.run(rounds: 2, milliseconds: 100, window: 0.05, rate: 0.05) == .bbr)
+        self.run(rounds: 10, milliseconds: 100)
+        #expect(self.run(rounds: 20, milliseconds: 100, window: 0.7, rate: 0.7, isPaced: true) == .bbr)
+    }
+
+    @Test mutating func aLossWithoutAQueueGetsBBRForTenSeconds() {
+        self.decline()
+        #expect(self.run(rounds: 3, milliseconds: 400, hasLoss: true) == .cubic)
         #expect(self.run(rounds: 1, milliseconds: 35, hasLoss: true) == .bbr)
-    }
-
-    @Test mutating func aQueueThatThePacerEmptiesChangesNothing() {
-        self.run(rounds: 2, milliseconds: 100)
-        #expect(self.run(rounds: 20, milliseconds: 100, isPaced: true) == .bbr)
-        #expect(self.run(rounds: 2, milliseconds: 100) == .bbr)
-    }
-
-    @Test mutating func anOverflowingQueueIsNoLossyLine() {
-        self.run(rounds: 1, milliseconds: 35)
-        #expect(self.run(rounds: 10, milliseconds: 400, hasLoss: true) == .cubic)
+        #expect(self.decline() == .bbr)
+        self.run(rounds: 300, milliseconds: 35)
+        #expect(self.decline() == .cubic)
     }
 
     @Test mutating func aLongerRouteThatLosesPacketsGetsBBRBack() {
-        self.run(rounds: 1, milliseconds: 35)
-        #expect(self.run(rounds: 10, milliseconds: 200, hasLoss: true) == .cubic)
-        #expect(self.run(rounds: 40, milliseconds: 200, hasLoss: true) == .bbr)
+        self.decline()
+        #expect(self.run(rounds: 50, milliseconds: 200, hasLoss: true) == .bbr)
     }
 
-    @Test mutating func aLossyLineKeepsBBRForTenSeconds() {
-        self.run(rounds: 1, milliseconds: 35, hasLoss: true)
-        #expect(self.run(rounds: 99, milliseconds: 100) == .bbr)
-        #expect(self.run(rounds: 1, milliseconds: 100) == .cubic)
-    }
-
-    @Test mutating func onlyTheBusierEndGetsCubic() {
-        #expect(self.run(rounds: 10, milliseconds: 100, received: 1.2) == .bbr)
-        #expect(self.run(rounds: 1, milliseconds: 100, received: 0.8) == .cubic)
-        #expect(self.run(rounds: 1, milliseconds: 100, received: 1.2) == .cubic)
-        #expect(self.run(rounds: 1, milliseconds: 100, received: 10) == .bbr)
+    @Test mutating func onlyTheFarBusierEndGetsCubic() {
+        #expect(self.decline(received: 0.4) == .bbr)
+        #expect(self.decline(received: 0.1) == .cubic)
+        #expect(self.run(rounds: 1, milliseconds: 100, received: 2) == .bbr)
     }
 }

@@ -69,20 +69,32 @@ import Testing
         #expect(try gain(rate: 9e6) < 1)
     }
 
-    /// As on DSL, where an upload's queue delays the ACKs. A limit would hold the download to a seventh of the line.
     @Test func aDipIsNotTakenForTheLinesRate() {
         var pacer = Pacer()
         func run(_ rounds: Range<Int64>, rate: Double, milliseconds: Int) {
             let path = TCPSample(
                 roundTrip: .milliseconds(milliseconds), shortestRoundTrip: .milliseconds(20), delivered: 0, segment: 1_448,
                 congestionWindow: .max)
-            for round in rounds { pacer.endRound(path, rate: rate, now: Instant(nanoseconds: round * 100_000_000)) }
+            for round in rounds {
+                pacer.endRound(path, rate: rate, receiveRate: 0, now: Instant(nanoseconds: round * 100_000_000))
+            }
         }
         run(0..<20, rate: 6e6, milliseconds: 20)
         run(20..<310, rate: 0.9e6, milliseconds: 100)
         #expect(pacer.limit == nil)
         run(310..<322, rate: 0.9e6, milliseconds: 100)
         #expect(pacer.limit != nil)
+    }
+
+    /// As on DSL, where an upload's queue delays the ACKs. A limit would hold the download to the rate of the upload.
+    @Test(arguments: [(0.1e6, true), (0.6e6, false), (0.8e6, true)])
+    func ofTwoEndsWithSimilarRatesOnlyTheSlowerPaces(receiveRate: Double, isPaced: Bool) {
+        var pacer = Pacer()
+        let path = TCPSample(
+            roundTrip: .milliseconds(80), shortestRoundTrip: .milliseconds(20), delivered: 0, segment: 1_448,
+            congestionWindow: .max)
+        for _ in 0..<3 { pacer.endRound(path, rate: 0.7e6, receiveRate: receiveRate, now: Instant(nanoseconds: 0)) }
+        #expect((pacer.limit != nil) == isPaced)
     }
 
     @Test func theLimitEndsWithTheTransfer() {

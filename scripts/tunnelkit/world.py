@@ -51,11 +51,12 @@ class World(Topology):
         for port in self._ports:
             serve(name, port)
 
-    def long_line(self, router: str, network: str, round_trip_ms: int = 40, mbit: int = 10, loss_percent: float = 0) -> None:
+    def long_line(self, router: str, network: str, round_trip_ms: int = 40, mbit: int = 10, loss_percent: float = 0,
+                  schedules: Sequence[Path] = ()) -> None:
         """A router for the hosts in `network`, far from the internet."""
         self._line_count += 1
         ends = {router: f"100.64.{self._line_count}.2", INTERNET: f"100.64.{self._line_count}.1"}
-        self.line(self._lines, router, ends, mbit, round_trip_ms, 2 * mbit * 125 * round_trip_ms, loss_percent)
+        self.line(self._lines, router, ends, mbit, round_trip_ms, 2 * mbit * 125 * round_trip_ms, loss_percent, schedules)
         run(router, "ip route add default dev cable")
         # The next line's device would have the same name.
         run(INTERNET, "ip link set cable down", f"ip link set cable name {router} up", f"ip route add {network} dev {router}")

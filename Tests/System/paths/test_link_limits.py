@@ -38,23 +38,29 @@ def test_what_the_devices_queue_drops_is_counted(world):
 
 
 @pytest.mark.long
-def test_a_link_whose_round_trip_has_outgrown_bbr_takes_cubic_unless_bbr_is_configured(world):
-    set_up(world, round_trip_ms=60, mbit=10)
-    world["c1"].configure("congestion_control: bbr")
-    world.cable("shortcut", line="100.65.0.2", internet="100.65.0.1")
-    run("line", "sysctl -w net.ipv4.conf.all.rp_filter=0", "ip route add 203.0.113.0/24 via 100.65.0.1")
-    run("internet", "ip route add 198.51.100.0/25 via 100.65.0.2")
+@pytest.mark.parametrize(("setting", "takes_cubic"), [("auto", True), ("bbr", False)])
+def test_a_link_whose_round_trip_has_outgrown_bbr_takes_cubic(world, setting, takes_cubic):
+    """BBR needs 10 s to forget the shorter round trip, and declines meanwhile."""
+    def acknowledged():
+        return int(re.search(r"bytes_acked:(\d+)", busiest_link("c1"))[1])
+
+    world.host("c1", "203.0.113.11")
+    schedule = world.directory / "schedule"
+    schedule.write_text("600000 20 45 2000000\n")
+    world.long_line("line", "198.51.100.0/24", round_trip_ms=20, mbit=20, schedules=(schedule, schedule))
+    world.host("w1", "198.51.100.7", "line")
+    world.init("c1")
+    world["c1"].configure(f"congestion_control: {setting}")
     world["c1"].stop()
     world["c1"].start()
     join(world)
-    run("line", "ip route delete 203.0.113.0/24")
-    run("internet", "ip route delete 198.51.100.0/25")
     with sending(world, "c1", "w1"):
-        wait_for("c1 has sent 4 MB", lambda: re.search(r"bytes_acked:([4-9]\d{6}|\d{8,})", busiest_link("c1")))
+        wait_for("the transfer is under way", lambda: acknowledged() > 4e6)
         assert " bbr " in busiest_link("c1")
-    assert " bbr " in busiest_link("w1")
-    with sending(world, "w1", "c1"):
-        wait_for("the link of w1 uses cubic", lambda: " cubic " in busiest_link("w1"))
+        world.children.process("line").send_signal(signal.SIGUSR1)
+        end = acknowledged() + 12e6
+        wait_for("the link has changed, or sent 12 MB", lambda: " cubic " in busiest_link("c1") or acknowledged() > end)
+        assert (" cubic " in busiest_link("c1")) == takes_cubic
 
 
 @pytest.mark.long

@@ -27,7 +27,7 @@ struct LinkLimits {
         self.unsent.follow(self.estimator.drainRate)
         if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
         guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return }
-        if self.isPaced { self.pacer.endRound(round.path, rate: round.rate, now: now) }
+        if self.isPaced { self.pacer.endRound(round.path, rate: round.rate, receiveRate: round.receiveRate, now: now) }
         self.choice.endRound(round, isPaced: self.pacer.limit != nil, now: now)
     }
 
