@@ -31,7 +31,7 @@ import Testing
     @discardableResult
     private mutating func decline(received: Double = 0.05) -> AlgorithmChoice.Algorithm {
         self.run(rounds: 10, milliseconds: 100, rate: 0.7, received: received)
-        return self.run(rounds: 4, milliseconds: 100, window: 0.7, rate: 0.5, received: received)
+        return self.run(rounds: 4, milliseconds: 110, window: 0.7, rate: 0.5, received: received)
     }
 
     @Test mutating func aWindowThatCostsThroughputGetsCubicForThirtySeconds() {
@@ -47,14 +47,26 @@ import Testing
 
     @Test mutating func neitherBBRsOwnPauseNorThePacerIsADecline() {
         self.run(rounds: 10, milliseconds: 100)
-        #expect(self.run(rounds: 2, milliseconds: 100, window: 0.05, rate: 0.05) == .bbr)
+        #expect(self.run(rounds: 2, milliseconds: 80, window: 0.05, rate: 0.05) == .bbr)
         self.run(rounds: 10, milliseconds: 100)
-        #expect(self.run(rounds: 20, milliseconds: 100, window: 0.7, rate: 0.7, isPaced: true) == .bbr)
+        #expect(self.run(rounds: 20, milliseconds: 80, window: 0.7, rate: 0.7, isPaced: true) == .bbr)
     }
 
-    @Test mutating func aLossWithoutAQueueGetsBBRForTenSeconds() {
+    @Test(arguments: [
+        ([0.2, 0.3, 0.4, 0.5], 0, true), ([1, 0.8, 0.7, 0.6], 0, true), ([1, 0.8, 0.7, 0.6], 5, false),
+        ([1, 0.6, 1, 0.6], 0, false),
+    ])
+    mutating func aRoundTripThatIgnoresTheRateGetsCubic(rates: [Double], shortening: Int, isCubic: Bool) {
+        for (round, rate) in rates.enumerated() {
+            self.run(rounds: 1, milliseconds: 100 - round * shortening, rate: rate, received: 0)
+        }
+        #expect((self.choice.algorithm == .cubic) == isCubic)
+    }
+
+    @Test mutating func lossesWithoutAQueueGetBBRForTenSeconds() {
         self.decline()
         #expect(self.run(rounds: 3, milliseconds: 400, hasLoss: true) == .cubic)
+        #expect(self.run(rounds: 1, milliseconds: 35, hasLoss: true) == .cubic)
         #expect(self.run(rounds: 1, milliseconds: 35, hasLoss: true) == .bbr)
         #expect(self.decline() == .bbr)
         self.run(rounds: 300, milliseconds: 35)
@@ -63,7 +75,7 @@ import Testing
 
     @Test mutating func aLongerRouteThatLosesPacketsGetsBBRBack() {
         self.decline()
-        #expect(self.run(rounds: 50, milliseconds: 200, hasLoss: true) == .bbr)
+        #expect(self.run(rounds: 110, milliseconds: 200, hasLoss: true) == .bbr)
     }
 
     @Test mutating func onlyTheFarBusierEndGetsCubic() {

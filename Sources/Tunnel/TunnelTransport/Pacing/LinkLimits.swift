@@ -27,8 +27,10 @@ struct LinkLimits {
         self.unsent.follow(self.estimator.drainRate)
         if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
         guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return }
-        if self.isPaced { self.pacer.endRound(round.path, rate: round.rate, receiveRate: round.receiveRate, now: now) }
         self.choice.endRound(round, isPaced: self.pacer.limit != nil, now: now)
+        guard self.isPaced else { return }
+        self.pacer.endRound(
+            round.path, rate: round.rate, receiveRate: round.receiveRate, isDelayForeign: self.algorithm == .cubic, now: now)
     }
 
     /// Call when the link becomes writable.

@@ -35,12 +35,14 @@ struct Pacer {
         if case .pacing(let control) = self.state { Int(control.limit) } else { nil }
     }
 
-    /// - Parameter receiveRate: of the other direction. Both are in bytes per second.
-    mutating func endRound(_ path: TCPSample, rate: Double, receiveRate: Double, now: Instant) {
+    /// - Parameters:
+    ///   - receiveRate: of the other direction. Both rates are in bytes per second.
+    ///   - isDelayForeign: the delay is known not to be the link's own queue, so a limit would not shorten it.
+    mutating func endRound(_ path: TCPSample, rate: Double, receiveRate: Double, isDelayForeign: Bool = false, now: Instant) {
         let isDip: Bool = self.isDip(rate, now: now)
         // Two ends with similar rates have similar targets, so each would take the other's queue for its own. Only the slower paces.
         let isSlightlyAhead: Bool = receiveRate < rate && rate < 2 * receiveRate
-        if isSlightlyAhead { return self.endTransfer(now: now) }
+        if isSlightlyAhead || isDelayForeign { return self.endTransfer(now: now) }
         switch self.state {
         case .free where isDip, .suspecting where isDip: break
         case .free(let until):
