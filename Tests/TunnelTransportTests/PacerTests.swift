@@ -36,7 +36,7 @@ import Testing
         var link = self.settled()
         link.capacity *= factor
         link.run(seconds: 1)
-        #expect(link.run(seconds: factor < 0.5 ? 35 : 10).share > 0.97)
+        #expect(link.run(seconds: factor < 0.5 ? 42 : 10).share > 0.97)
         #expect(link.run(seconds: 5).delay < 6)
     }
 

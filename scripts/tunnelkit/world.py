@@ -10,6 +10,7 @@
 
 import os
 import shutil
+import signal
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from subprocess import CompletedProcess
@@ -60,6 +61,10 @@ class World(Topology):
         run(router, "ip route add default dev cable")
         # The next line's device would have the same name.
         run(INTERNET, "ip link set cable down", f"ip link set cable name {router} up", f"ip route add {network} dev {router}")
+
+    def start_schedules(self, router: str) -> None:
+        """The line of this router is steady until then."""
+        self._lines.process(router).send_signal(signal.SIGUSR1)
 
     def set_names(self, names: dict[str, str]) -> None:
         """For all hosts."""

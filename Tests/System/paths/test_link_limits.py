@@ -57,7 +57,7 @@ def test_a_link_whose_round_trip_has_outgrown_bbr_takes_cubic(world, setting, ta
     with sending(world, "c1", "w1"):
         wait_for("the transfer is under way", lambda: acknowledged() > 4e6)
         assert " bbr " in busiest_link("c1")
-        world.children.process("line").send_signal(signal.SIGUSR1)
+        world.start_schedules("line")
         end = acknowledged() + 12e6
         wait_for("the link has changed, or sent 12 MB", lambda: " cubic " in busiest_link("c1") or acknowledged() > end)
         assert (" cubic " in busiest_link("c1")) == takes_cubic
