@@ -129,13 +129,16 @@ def _run(outer: Site, side: str, line: Line, seconds: float) -> dict[str, float]
 
 
 def _measure(line: Line) -> Measure:
+    def run(side: Callable[[Line, float], dict[str, float]], seconds: float) -> dict[str, float]:
+        return side(line, seconds)
+
     key = f"line_{line.name}"
     return Measure(f"line-{line.name}", f"pods on {line.about}", (
         *(Figure(f"{key}_{way}", f"{line.name}, {line.connections} {way}loads", "Mbit/s", more_is_better=True, digits=1)
           for way in line.directions),
         Figure(f"{key}_p50", "  round trip beside them, p50", "ms"),
         Figure(f"{key}_p99", "  p99", "ms"),
-    ), lambda side, seconds: side(line, seconds), line.obstacle)
+    ), run, line.obstacle)
 
 
 STAGE: Stage = Stage("pods, workers' lines", SIDES, (OURS, PLAIN), tuple(map(_measure, LINES)),
