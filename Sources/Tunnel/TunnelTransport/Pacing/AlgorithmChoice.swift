@@ -16,7 +16,7 @@ struct AlgorithmChoice {
     /// throughput.
     private struct LongRounds {
         /// BBR itself shrinks its window for a round or two, to repair a loss or to measure the path.
-        private static let patience: Int = 3
+        private static let minRounds: Int = 3
 
         /// The largest congestion window of the run, in bytes, and the smoothed rate that it last gave.
         private var largest: (window: Int, rate: Double) = (0, 0)
@@ -24,20 +24,20 @@ struct AlgorithmChoice {
         private var starvedRounds: Int = 0
         private var latest: [ConnectionEstimator.Round] = []
 
-        var areNotOwnQueue: Bool { self.starvedRounds >= Self.patience || self.ignoreTheRate }
+        var areNotOwnQueue: Bool { self.starvedRounds >= Self.minRounds || self.ignoreTheRate }
 
         /// The rate has kept rising or falling, by a quarter in all, and the round trip has stayed the same.
         private var ignoreTheRate: Bool {
             let rates: [Double] = self.latest.map(\.rate)
             let times: [Duration] = self.latest.map(\.path.roundTrip)
-            guard rates.count > Self.patience, let lowest = rates.min(), let highest = rates.max(), let shortest = times.min()
+            guard rates.count > Self.minRounds, let lowest = rates.min(), let highest = rates.max(), let shortest = times.min()
             else { return false }
             let isTrend: Bool = rates == rates.sorted() || rates == rates.sorted(by: >)
             return isTrend && highest >= lowest * 1.25 && times.allSatisfy { $0 <= shortest * 1.05 }
         }
 
         mutating func add(_ round: ConnectionEstimator.Round, smoothedRate: Double, isPaced: Bool) {
-            self.latest = self.latest.suffix(Self.patience) + [round]
+            self.latest = self.latest.suffix(Self.minRounds) + [round]
             guard !isPaced else { return }
             self.largest.window = max(self.largest.window, round.path.congestionWindow)
             let share: Double = Double(round.path.congestionWindow) / Double(self.largest.window)
