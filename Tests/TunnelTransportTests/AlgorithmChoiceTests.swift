@@ -13,7 +13,7 @@ import Testing
     @discardableResult
     private mutating func run(
         rounds: Int, milliseconds: Int, window: Double = 1, rate: Double = 1, received: Double = 0.05, hasLoss: Bool = false,
-        isPaced: Bool = false
+        pacing: Pacer.Effect = .unlimited
     ) -> AlgorithmChoice.Algorithm {
         let path = TCPSample(
             roundTrip: .milliseconds(milliseconds), shortestRoundTrip: .milliseconds(30), delivered: 0, segment: 1_448,
@@ -21,7 +21,7 @@ import Testing
         for _ in 0..<rounds {
             self.now = self.now + path.roundTrip
             self.choice.endRound(
-                .init(path: path, rate: rate * 1e6, receiveRate: received * 1e6, hasLoss: hasLoss), isPaced: isPaced,
+                .init(path: path, rate: rate * 1e6, receiveRate: received * 1e6, hasLoss: hasLoss), pacing: pacing,
                 now: self.now)
         }
         return self.choice.algorithm
@@ -49,17 +49,24 @@ import Testing
         self.run(rounds: 10, milliseconds: 100)
         #expect(self.run(rounds: 2, milliseconds: 80, window: 0.05, rate: 0.05) == .bbr)
         self.run(rounds: 10, milliseconds: 100)
-        #expect(self.run(rounds: 20, milliseconds: 80, window: 0.7, rate: 0.7, isPaced: true) == .bbr)
+        #expect(self.run(rounds: 20, milliseconds: 80, window: 0.7, rate: 0.7, pacing: .draining) == .bbr)
     }
 
     @Test(arguments: [
-        ([0.2, 0.3, 0.4, 0.5], 0, true), ([1, 0.8, 0.7, 0.6], 0, true), ([1, 0.8, 0.7, 0.6], 5, false),
-        ([1, 0.6, 1, 0.6], 0, false),
+        ([0.2, 0.3, 0.4, 0.5, 0.6], 0, true), ([1, 0.9, 0.8, 0.7, 0.6], 0, true), ([1, 0.9, 0.8, 0.7, 0.6], 5, false),
+        ([1, 0.6, 1, 0.6, 1], 0, false), ([0.2, 0.3, 0.4, 0.5], 0, false),
     ])
     mutating func aRoundTripThatIgnoresTheRateGetsCubic(rates: [Double], shortening: Int, isCubic: Bool) {
         for (round, rate) in rates.enumerated() {
             self.run(rounds: 1, milliseconds: 100 - round * shortening, rate: rate, received: 0)
         }
+        #expect((self.choice.algorithm == .cubic) == isCubic)
+    }
+
+    /// A slow line's target delay is long and steady too, so a limit that only holds it proves nothing.
+    @Test(arguments: [(Pacer.Effect.draining, true), (.holding, false)])
+    mutating func aCutThatDoesNotShortenTheRoundTripGetsCubic(pacing: Pacer.Effect, isCubic: Bool) {
+        for rate in [0.3, 0.36, 0.29, 0.29, 0.26] { self.run(rounds: 1, milliseconds: 96, rate: rate, pacing: pacing) }
         #expect((self.choice.algorithm == .cubic) == isCubic)
     }
 

@@ -69,6 +69,17 @@ import Testing
         #expect(try gain(rate: 9e6) < 1)
     }
 
+    /// The kernel counts headers against the limit, and BBR stays a little below it.
+    @Test func anEmptyQueueEndsALimitThatTheKernelDoesNotQuiteReach() throws {
+        var path = TCPSample(
+            roundTrip: .milliseconds(95), shortestRoundTrip: .milliseconds(30), delivered: 0, segment: 1_448,
+            congestionWindow: .max)
+        var control = try #require(PacingControl(path, rate: 0.36e6))
+        path.roundTrip = .milliseconds(33)
+        for _ in 0..<20 where control.ownsTheQueue { control.update(path, rate: control.limit * 0.96) }
+        #expect(!control.ownsTheQueue)
+    }
+
     @Test func aDipIsNotTakenForTheLinesRate() {
         var pacer = Pacer()
         func run(_ rounds: Range<Int64>, rate: Double, milliseconds: Int) {

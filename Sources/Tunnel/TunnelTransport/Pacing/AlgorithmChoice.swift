@@ -16,29 +16,34 @@ struct AlgorithmChoice {
     /// throughput.
     private struct LongRounds {
         /// BBR itself shrinks its window for a round or two, to repair a loss or to measure the path.
-        private static let minRounds: Int = 3
+        private static let minStarvedRounds: Int = 3
+        /// On a busy machine, four rounds of a link's own queue can by chance look as if they ignored the rate.
+        private static let comparedRounds: Int = 5
 
         /// The largest congestion window of the run, in bytes, and the smoothed rate that it last gave.
         private var largest: (window: Int, rate: Double) = (0, 0)
         /// The last rounds, without a gap, in which both were clearly lower.
         private var starvedRounds: Int = 0
-        private var latest: [ConnectionEstimator.Round] = []
+        private var latest: [(rate: Double, roundTrip: Duration, pacing: Pacer.Effect)] = []
 
-        var areNotOwnQueue: Bool { self.starvedRounds >= Self.minRounds || self.ignoreTheRate }
+        var areNotOwnQueue: Bool { self.starvedRounds >= Self.minStarvedRounds || self.ignoreTheRate }
 
-        /// The rate has kept rising or falling, by a quarter in all, and the round trip has stayed the same.
+        /// The rate has changed by a quarter, and the round trip has stayed the same.
         private var ignoreTheRate: Bool {
             let rates: [Double] = self.latest.map(\.rate)
-            let times: [Duration] = self.latest.map(\.path.roundTrip)
-            guard rates.count > Self.minRounds, let lowest = rates.min(), let highest = rates.max(), let shortest = times.min()
+            let times: [Duration] = self.latest.map(\.roundTrip)
+            guard rates.count == Self.comparedRounds, let lowest = rates.min(), let highest = rates.max(),
+                let shortest = times.min()
             else { return false }
+            // The rates of single rounds are noisy, so the change must have a direction or a cause.
             let isTrend: Bool = rates == rates.sorted() || rates == rates.sorted(by: >)
-            return isTrend && highest >= lowest * 1.25 && times.allSatisfy { $0 <= shortest * 1.05 }
+            let wasCut: Bool = self.latest.contains { $0.pacing == .draining }
+            return (isTrend || wasCut) && highest >= lowest * 1.25 && times.allSatisfy { $0 <= shortest * 1.05 }
         }
 
-        mutating func add(_ round: ConnectionEstimator.Round, smoothedRate: Double, isPaced: Bool) {
-            self.latest = self.latest.suffix(Self.minRounds) + [round]
-            guard !isPaced else { return }
+        mutating func add(_ round: ConnectionEstimator.Round, smoothedRate: Double, pacing: Pacer.Effect) {
+            self.latest = self.latest.suffix(Self.comparedRounds - 1) + [(round.rate, round.path.roundTrip, pacing)]
+            guard pacing == .unlimited else { return }
             self.largest.window = max(self.largest.window, round.path.congestionWindow)
             let share: Double = Double(round.path.congestionWindow) / Double(self.largest.window)
             if share >= 0.95 { self.largest.rate = smoothedRate }
@@ -66,7 +71,7 @@ struct AlgorithmChoice {
 
     var algorithm: Algorithm { self.cubicUntil == nil ? .bbr : .cubic }
 
-    mutating func endRound(_ round: ConnectionEstimator.Round, isPaced: Bool, now: Instant) {
+    mutating func endRound(_ round: ConnectionEstimator.Round, pacing: Pacer.Effect, now: Instant) {
         self.rate += (round.rate - self.rate) / 2
         self.noteLoss(in: round, now: now)
         let isLossy: Bool = now < self.lossyUntil
@@ -75,7 +80,7 @@ struct AlgorithmChoice {
         } else if round.path.roundTrip <= round.path.shortestRoundTrip * 2 + Self.jitter {
             self.longRounds = LongRounds()
         } else {
-            self.longRounds.add(round, smoothedRate: self.rate, isPaced: isPaced)
+            self.longRounds.add(round, smoothedRate: self.rate, pacing: pacing)
             // CUBIC's queue slows the other direction down, so that must be the lesser one by far.
             guard self.longRounds.areNotOwnQueue, !isLossy, self.rate > 2 * round.receiveRate else { return }
             self.cubicUntil = now + Self.cubicTime

@@ -22,12 +22,12 @@ struct LinkLimits {
         _ count: Int, isWritable: Bool, load: LinkLoad, now: Instant, unsentBytes: () -> Int, sample: () -> TCPSample?
     ) {
         // Behind a proxy the socket has no backlog. A lower bound would then only shorten the frames, and keep the path fuller.
-        let isBacklogged: Bool = !isWritable || load == .fullAndNarrow && unsentBytes() > UnsentBound.range.lowerBound
+        let isBacklogged: Bool = !isWritable || (load == .fullAndNarrow && unsentBytes() > UnsentBound.range.lowerBound)
         self.estimator.wrote(count, isFull: isBacklogged, capacity: self.unsent.bytes, now: now)
         self.unsent.follow(self.estimator.drainRate)
         if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
         guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return }
-        self.choice.endRound(round, isPaced: self.pacer.limit != nil, now: now)
+        self.choice.endRound(round, pacing: self.pacer.effect, now: now)
         guard self.isPaced else { return }
         self.pacer.endRound(
             round.path, rate: round.rate, receiveRate: round.receiveRate, isDelayForeign: self.algorithm == .cubic, now: now)

@@ -9,6 +9,15 @@ import Support
 /// BBR needs it too. It leaves its startup phase only after three round trips without a pause in the data, and at the rate of that
 /// phase a session reaches its own limits in every one. Unpaced, the link would overflow the queue for as long as it is busy.
 struct Pacer {
+    /// What the limit does to the bottleneck's queue, if that is the link's own.
+    enum Effect {
+        case unlimited
+        /// The queue stays near its target.
+        case holding
+        /// The limit is clearly below the delivery rate, so the queue must shrink.
+        case draining
+    }
+
     private enum State {
         /// No limit, and none before this time. Can transition to: suspecting.
         case free(until: Instant)
@@ -33,6 +42,11 @@ struct Pacer {
     /// In bytes per second, below 2^31; nil means no limit.
     var limit: Int? {
         if case .pacing(let control) = self.state { Int(control.limit) } else { nil }
+    }
+
+    var effect: Effect {
+        guard case .pacing(let control) = self.state else { return .unlimited }
+        return control.hasStandingQueue ? .draining : .holding
     }
 
     /// - Parameters:

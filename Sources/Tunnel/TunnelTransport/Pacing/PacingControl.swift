@@ -6,12 +6,16 @@ struct PacingControl {
     /// The sending rate limit, in bytes per second.
     private(set) var limit: Double
     private(set) var rounds = 0
+    /// The last round's queueing delay was above twice the target.
+    private(set) var hasStandingQueue: Bool = false
 
     /// The bottleneck's smoothed capacity and its first estimate, in bytes per second.
     private var capacity: Double
     private let firstCapacity: Double
     /// Kept here because the kernel's minimum expires, after which the intended queue would look like a longer path.
     private var shortestRoundTrip: Duration
+    /// The last rounds, without a gap, in which the queue was empty.
+    private var emptyRounds: Int = 0
 
     /// Nil unless there is a standing queue worth shortening.
     ///
@@ -23,8 +27,8 @@ struct PacingControl {
         self.capacity = rate
         self.firstCapacity = rate
         self.limit = rate
-        guard path.roundTrip - path.shortestRoundTrip > self.target(segment: path.segment) * 2 else { return nil }
         self.update(path, rate: rate)
+        guard self.hasStandingQueue else { return nil }
     }
 
     /// The target queueing delay: above the jitter caused by timers, a long path and single packets. The per-packet term is
@@ -43,9 +47,14 @@ struct PacingControl {
         self.shortestRoundTrip = min(self.shortestRoundTrip, path.shortestRoundTrip)
         let delay = path.roundTrip - self.shortestRoundTrip
         let target = self.target(segment: path.segment)
+        self.hasStandingQueue = delay > target * 2
+        let isEmpty: Bool = delay <= target / 2
         // With an empty queue, a low rate only means that little was sent.
-        if delay > target / 2 || rate > self.capacity { self.capacity += (rate - self.capacity) / 4 }
+        if !isEmpty || rate > self.capacity { self.capacity += (rate - self.capacity) / 4 }
+        // The kernel delivers a few percent less than the limit, so a fixed margin would never find a line that has become faster.
+        self.emptyRounds = isEmpty ? self.emptyRounds + 1 : 0
+        let margin: Double = Double(min(self.emptyRounds, 25)) / 100
         // A round lasts about eight targets. Correct the error over three rounds, because the effect shows one round late.
-        self.limit = self.capacity * max(0.75, 1 + (1 - delay / target) / 24)
+        self.limit = self.capacity * max(0.75, 1 + (1 - delay / target) / 24 + margin)
     }
 }
