@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import Testing
 
@@ -6,12 +7,6 @@ import Testing
 @testable import Instruments
 @testable import Observability
 @testable import Support
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 @Suite struct AdminListenerTests {
     @Test func aLiveSocketIsLeftAloneAndAStaleOneReplaced() throws {

@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import Synchronization
 import Testing
@@ -8,12 +9,6 @@ import Testing
 @testable import Instruments
 @testable import Observability
 @testable import Support
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// A daemon that returns sample values and records the commands it gets.
 final class FakeSource: AdminSource {

@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import Synchronization
 import Testing
@@ -5,12 +6,6 @@ import Testing
 @testable import AdminModel
 @testable import Observability
 @testable import Support
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// Records the lines written to it.
 private final class MemorySink: LogSink {

@@ -61,18 +61,21 @@ import TunnelWire
         self.leave("w1", at: "a")
         #expect(self.table.holder(of: 20_001) == self.holder("w1") && self.table.isWanted(20_001))
         #expect(self.table.firmHolder(of: 20_001) == nil)
-        self.table.expire(now: self.start + .seconds(59))
+        self.table.expire(now: self.start + .milliseconds(59_999))
         #expect(self.table.holder(of: 20_001) != nil)
-        #expect(self.table.nextLingerEnd == self.start + .seconds(60))
         self.table.expire(now: self.start + .seconds(60))
-        #expect(self.table.holder(of: 20_001) == nil && self.table.all.isEmpty && self.table.nextLingerEnd == nil)
+        #expect(self.table.holder(of: 20_001) == nil && self.table.all.isEmpty)
     }
 
     @Test mutating func aClientThatMovesKeepsItsPort() {
         self.claim(20_001, by: "w1", at: "a")
         self.claim(20_001, by: "w1", at: "b")
         self.leave("w1", at: "a")
-        #expect(self.table.firmHolder(of: 20_001) == self.holder("w1") && self.table.nextLingerEnd == nil)
+        #expect(self.table.firmHolder(of: 20_001) == self.holder("w1"))
+        // The port does not linger, so there is nothing to expire.
+        _ = self.table.takeChanged()
+        self.table.expire(now: self.start + .seconds(60))
+        #expect(self.table.takeChanged() == [])
     }
 
     /// A connected client that no longer names the port releases it at once.

@@ -319,7 +319,7 @@ extension Transport {
         @Test func aConnectionThatIsGoneBeforeItsStreamIsReportedThen() async throws {
             try await self.withPair(isAttached: false) { pair in
                 pair.far.reset()
-                try await eventually("it is closed") { try await pair.loop.run { !pair.socket.isConnected } }
+                try await eventually("it is closed") { try await pair.loop.run { pair.socket.localAddress == nil } }
                 try await pair.attach()
                 #expect(pair.notes.entries == [.closed(isClean: false)])
             }

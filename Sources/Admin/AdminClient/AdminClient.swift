@@ -1,14 +1,9 @@
 import AdminModel
 import AsyncHTTPClient
+import Glibc
 import NIOCore
 import NIOHTTP1
 import Support
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// A failed ``AdminClient`` request, with its exit code (sysexits.h).
 package struct AdminClientError: Error, Sendable, Equatable, CustomStringConvertible {

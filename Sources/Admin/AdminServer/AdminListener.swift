@@ -1,11 +1,6 @@
+import Glibc
 import NIOCore
 import Support
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// A bound listening socket of the admin API.
 ///

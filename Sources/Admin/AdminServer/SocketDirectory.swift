@@ -1,10 +1,5 @@
-import Support
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
+import Support
 
 /// Locks a socket's directory while the socket is probed and bound. Otherwise two processes that start together and find the
 /// same stale socket could remove each other's.

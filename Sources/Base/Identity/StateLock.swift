@@ -1,6 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// An exclusive lock on a state directory, held until the process exits. Two processes with one installation id would keep
 /// evicting each other.

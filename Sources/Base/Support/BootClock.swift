@@ -1,6 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// CLOCK_BOOTTIME: monotonic, and it goes on while the machine sleeps, as a lease does elsewhere.
 package enum BootClock {

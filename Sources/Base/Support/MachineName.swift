@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// The kernel's host name. Unlike Foundation's, it asks no resolver.
 package enum MachineName {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// A wall-clock time in milliseconds, written as RFC 3339 in UTC: `2025-01-31T09:05:07.042Z`.
 package struct Timestamp: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {

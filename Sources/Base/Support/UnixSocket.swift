@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// Unix stream socket calls that neither Hummingbird nor NIO exposes.
 package enum UnixSocket {

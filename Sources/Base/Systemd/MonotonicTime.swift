@@ -1,10 +1,5 @@
-import Support
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
+import Support
 
 /// CLOCK_MONOTONIC, which systemd uses for timeouts and reloads. It does not advance during suspend.
 package enum MonotonicTime {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// An error from systemd or libsystemd.
 package enum SystemdError: Error, Equatable, CustomStringConvertible {

@@ -1,6 +1,7 @@
 import AdminModel
 import AdminServer
 import Foundation
+import Glibc
 import Instruments
 import Logging
 import Observability
@@ -10,10 +11,6 @@ import Systemd
 import TunnelTransport
 import TunnelWire
 import UnixSignals
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Runs a daemon process, from the command line to the exit code.
 package struct DaemonProgram<Settings: DaemonSettings>: Sendable {

@@ -1,11 +1,8 @@
 import Addresses
+import Glibc
 import NIOCore
 import Settings
 import TunnelTransport
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Checks that the configured addresses can be bound, without listening on them.
 package enum ListenCheck {

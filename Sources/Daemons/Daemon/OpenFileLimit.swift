@@ -1,6 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// RLIMIT_NOFILE.
 enum OpenFileLimit {

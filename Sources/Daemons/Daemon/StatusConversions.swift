@@ -1,4 +1,5 @@
 import AdminModel
+import Glibc
 import Observability
 import Settings
 import Support
@@ -6,10 +7,6 @@ import TLSProviders
 import TunnelSession
 import TunnelTransport
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 extension ProcessStatus {
     package static func current(

@@ -1,7 +1,5 @@
 #if FAULTS
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// Fault injection, to test the watchdog.
 extension GotunnelClient {

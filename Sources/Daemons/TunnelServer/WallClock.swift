@@ -1,6 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// Wall-clock time, for display and for state that outlives the process.
 enum WallClock {

@@ -2,11 +2,8 @@ import AdminClient
 import AdminModel
 import AdminServer
 import ArgumentParser
-import Logging
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import Logging
 
 /// `gotunnelctl dashboard`.
 struct DashboardCommand: AsyncParsableCommand {

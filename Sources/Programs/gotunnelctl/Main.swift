@@ -1,12 +1,7 @@
 import ArgumentParser
 import DaemonCommands
-import Provisioning
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
+import Provisioning
 
 @main
 enum Main {

@@ -2,10 +2,7 @@ import AdminClient
 import AdminModel
 import ArgumentParser
 import Foundation
-
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// `gotunnelctl stop`.
 struct Stop: MachineCommand {

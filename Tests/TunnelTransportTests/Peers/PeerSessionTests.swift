@@ -45,7 +45,7 @@ extension Transport {
                 #expect(taken == Array(repeating: true, count: 9) + [false])
                 try await eventually("all arrive") { messages.count == 9 }
                 #expect(messages.entries == burst + [whole])
-                #expect(try await peer.run { $0.gossipBytes } == 0)
+                #expect(try await peer.run { $0.gossipChannel.heldBytes } == 0)
                 // The other direction, including an empty message.
                 let answered = try await host.eventLoop.run {
                     far.value.sessions.values.map { $0.send(ByteBuffer()) && $0.send(whole) }

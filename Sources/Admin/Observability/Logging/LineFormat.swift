@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// The log line format. The raw values are those of the `log_format` key.
 package enum LineFormat: String, Sendable, CaseIterable {

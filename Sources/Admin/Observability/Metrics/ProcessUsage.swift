@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// Resource usage from `/proc/self`; 0 if it is not available.
 package enum ProcessUsage {

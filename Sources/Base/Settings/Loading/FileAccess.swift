@@ -1,10 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Why a file could not be read.
 package enum FileError: Error, Sendable, Equatable, CustomStringConvertible {
@@ -138,13 +132,7 @@ package struct SystemFiles: FileAccess {
 
     /// read(2), which the method of the same name shadows.
     private static func unsafeRead(_ descriptor: Int32, _ chunk: inout [UInt8]) -> Int {
-        #if canImport(Glibc)
         Glibc.read(descriptor, &chunk, chunk.count)
-        #elseif canImport(Musl)
-        Musl.read(descriptor, &chunk, chunk.count)
-        #else
-        Darwin.read(descriptor, &chunk, chunk.count)
-        #endif
     }
 
     private static func fileError(_ number: Int32) -> FileError {

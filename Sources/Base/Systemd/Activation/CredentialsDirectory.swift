@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// Where systemd puts the secrets of `LoadCredential=` and related settings: in-memory files that only this service can read
 /// (systemd.exec(5), "Credentials").

@@ -1,10 +1,5 @@
 import CSystemd
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// A descriptor that systemd handed to this process: an activated socket, or one from the store.
 package struct ListenDescriptor: Equatable, Sendable, CustomStringConvertible {

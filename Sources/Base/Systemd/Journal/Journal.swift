@@ -1,10 +1,5 @@
 import CSystemd
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
 
 /// systemd's journal, written to in its native protocol, which supports structured fields.
 package enum Journal {

@@ -1,11 +1,6 @@
 import CSystemd
-import Support
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
+import Support
 
 /// Sends notifications to systemd, if it started this process and expects them.
 ///

@@ -1,9 +1,6 @@
+import Glibc
 import Logging
 import TunnelTransport
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// A set of frozen connections that can be trimmed to a limit.
 package protocol LimitedConnections {

@@ -1,8 +1,5 @@
-import TunnelSession
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import TunnelSession
 
 /// Fault injection for tests, compiled out of release builds. `$GOTUNNEL_FAULT` is a comma-separated list of names.
 package enum Faults {

@@ -1,9 +1,6 @@
 import CMemory
-import NIOCore
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import NIOCore
 
 /// The anonymous memory file (memfd_create(2)) that carries state to the next process. It disappears with its last
 /// descriptor.

@@ -1,5 +1,6 @@
 import AdminModel
 import Foundation
+import Glibc
 import Logging
 import NIOCore
 import Support
@@ -7,10 +8,6 @@ import Synchronization
 import Systemd
 import TunnelTransport
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// The handoff received from the previous process.
 package struct IncomingHandoff: Sendable {

@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import NIOCore
 import Settings
@@ -5,10 +6,6 @@ import Synchronization
 import Systemd
 import TunnelTransport
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// What a listening socket is for. The raw value is part of the handoff format.
 package struct SocketRole: RawRepresentable, Hashable, Sendable {

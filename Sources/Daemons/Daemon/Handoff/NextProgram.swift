@@ -1,10 +1,7 @@
 import AdminModel
 import Foundation
-import Support
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import Support
 
 /// The program that replaces this one in a live upgrade: checks it, then executes it.
 struct NextProgram: Sendable {

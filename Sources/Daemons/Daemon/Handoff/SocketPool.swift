@@ -1,9 +1,6 @@
+import Glibc
 import Synchronization
 import TunnelTransport
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Sockets inherited from the previous process, by SO_COOKIE. Unclaimed ones are reset, so that truncated data is not
 /// mistaken for EOF.

@@ -1,5 +1,6 @@
 import AdminModel
 import Foundation
+import Glibc
 import Identity
 import Logging
 import NIOCore
@@ -8,10 +9,6 @@ import Support
 import Synchronization
 import Systemd
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Hands over to the next process, by exec in place (upgrade) or through systemd's file descriptor store (restart).
 final class UpgradeCoordinator: AdminLifecycle {

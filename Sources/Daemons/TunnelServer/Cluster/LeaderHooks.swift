@@ -1,14 +1,11 @@
 import Dispatch
 import Foundation
+import Glibc
 import Logging
 import Support
 import Synchronization
 import Systemd
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Runs the operator's commands when this server gains or loses leadership. Hooks run one at a time and in order; of the queued
 /// ones, only the latest runs.

@@ -1,15 +1,12 @@
 import Addresses
 import Daemon
+import Glibc
 import Identity
 import Logging
 import NIOCore
 import Support
 import TunnelTransport
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// The mapped ports that one event loop listens on: those of the clients whose home it is, whether they are linked to this server
 /// or to another. Bound to the loop.

@@ -149,8 +149,6 @@ struct PortTable: Sendable {
         self.reservations.takeChangedClients().map { ($0, self.reservations.record(of: $0)) }
     }
 
-    var nextLingerEnd: Instant? { self.lingering.values.map(\.until).min() }
-
     // MARK: Changes
 
     /// Replaces a client's registration on a server; nil removes it. The record is always complete, and only the ports for which

@@ -1,6 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#endif
 
 /// Identifies sockets across processes.
 package enum SocketCookie {

@@ -1,8 +1,5 @@
-import NIOCore
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import NIOCore
 
 extension Channel {
     /// Sets whether any close of the connection sends RST instead of FIN (SO_LINGER with a zero timeout, socket(7)).

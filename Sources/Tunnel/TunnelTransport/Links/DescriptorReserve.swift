@@ -1,8 +1,5 @@
-import NIOCore
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import NIOCore
 
 /// Keeps the last file descriptors below RLIMIT_NOFILE away from connections.
 ///

@@ -1,10 +1,7 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// The first handler of an accepted link. Waits for a gate slot, reads the ClientHello, and starts the handshake on the
 /// event loop or the peer that it selects.

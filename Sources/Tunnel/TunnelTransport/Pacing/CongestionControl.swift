@@ -1,8 +1,5 @@
-import NIOConcurrencyHelpers
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import NIOConcurrencyHelpers
 
 /// The TCP congestion control of this process's links. All streams of a session share one connection, so with a loss-based
 /// algorithm they together get only the throughput of one flow. BBR does not treat loss as congestion, so `auto` begins with it.

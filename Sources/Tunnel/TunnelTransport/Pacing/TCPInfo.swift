@@ -1,10 +1,5 @@
-import NIOCore
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
+import NIOCore
 
 /// Fields of `struct tcp_info` of <linux/tcp.h>. glibc's definition lacks the newer ones, so they are read by their offsets,
 /// which never change.

@@ -81,7 +81,7 @@ package final class PeerSession {
     private var redial = PeerRedial()
     private var current: SessionDriver?
     private var ticket: ResumeTicket?
-    private var gossipChannel = GossipChannel()
+    private(set) var gossipChannel = GossipChannel()
     private var isDialing = false
     /// The next dial is for a new session, although one exists.
     private var isReplacementWanted = false
@@ -101,8 +101,6 @@ package final class PeerSession {
     /// The session, with or without a link; nil while there is none.
     package var driver: SessionDriver? { self.current.flatMap { $0.isEnded ? nil : $0 } }
     package var isUp: Bool { self.driver?.isAttached ?? false }
-    /// Bytes of queued and incomplete cluster messages.
-    package var gossipBytes: Int { self.gossipChannel.heldBytes }
 
     package func start() { self.dial() }
 

@@ -1,14 +1,11 @@
 import Addresses
+import Glibc
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import Support
 import TunnelSession
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Resolves names with getaddrinfo (RFC 3493) on a thread pool, so that a slow name server never blocks an event loop. The pool
 /// size limits concurrent lookups. Concurrent requests for one name share a lookup, and so one thread.

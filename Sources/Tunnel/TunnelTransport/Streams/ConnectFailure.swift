@@ -1,11 +1,8 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Support
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Why a TCP connection failed, in the categories that matter to an operator.
 package struct ConnectFailure: Sendable {

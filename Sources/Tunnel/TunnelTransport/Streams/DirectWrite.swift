@@ -1,8 +1,5 @@
-import NIOCore
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import NIOCore
 
 /// Writes to a socket in one non-blocking system call, bypassing its channel.
 enum DirectWrite {

@@ -1,8 +1,5 @@
-import NIOCore
-
-#if canImport(Glibc)
 import Glibc
-#endif
+import NIOCore
 
 /// Connects over loopback or to a Unix socket synchronously. The kernel completes such a connection within the call, which saves
 /// a new stream one event loop iteration and a separate message to the peer.

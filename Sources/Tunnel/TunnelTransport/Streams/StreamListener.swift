@@ -1,9 +1,6 @@
+import Glibc
 import NIOCore
 import NIOPosix
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Accepts local connections for one forward or one mapped port, on the event loop of the sessions they will use.
 package struct StreamListener: Sendable {

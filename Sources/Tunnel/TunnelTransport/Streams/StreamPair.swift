@@ -1,10 +1,7 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Relays between streams of two sessions over a socket pair, so that the kernel handles back pressure, half-close and the hop
 /// between event loops.

@@ -165,8 +165,6 @@ package final class StreamSocket: ChannelInboundHandler {
     /// For an intercepted connection, the address that the caller dialled.
     package var localAddress: SocketAddress? { self.context?.channel.localAddress }
 
-    var isConnected: Bool { self.context != nil }
-
     /// Whether the pending bytes are few enough to be written quickly.
     var hasSmallBacklog: Bool { self.unreported <= BufferPool.small }
 

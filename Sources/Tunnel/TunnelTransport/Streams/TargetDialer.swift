@@ -1,10 +1,7 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import TunnelWire
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Connects to the targets of services and exposures. Bound to its event loop.
 final class TargetDialer {
