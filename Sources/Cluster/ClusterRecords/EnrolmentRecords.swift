@@ -33,6 +33,15 @@ package enum RecordKind: String, CaseIterable, Sendable {
 
 /// A machine's credential. Bytes after the last field of a record are ignored, so that later versions can append fields.
 package struct MachineRecord: Equatable, Sendable {
+    /// The raw values are stored.
+    private struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        static let hasNextKey = Flags(rawValue: 1)
+        static let hasPlace = Flags(rawValue: 2)
+        static let hasEphemeralStated = Flags(rawValue: 4)
+    }
+
     package var key: AuthenticationKey
     package var since: Timestamp
     /// The credential that is replacing `key`. Both are valid until the worker has confirmed that it uses this one.
@@ -52,11 +61,12 @@ package struct MachineRecord: Equatable, Sendable {
         var buffer = ByteBuffer(bytes: bytes ?? [])
         guard let key = try? buffer.readKey(), let since = try? buffer.readTimestamp() else { return nil }
         self.init(key: key, since: since)
-        guard let (seconds, flags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self) else { return }
+        guard let (seconds, rawFlags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self) else { return }
+        let flags = Flags(rawValue: rawFlags)
         self.ephemeralSeconds = seconds == 0 ? nil : seconds
-        self.nextKey = flags & 1 == 0 ? nil : try? buffer.readKey()
-        if flags & 2 != 0, let place = try? WorkerPlace(reading: &buffer) { self.place = place }
-        if flags & 4 != 0 { self.ephemeralStated = try? buffer.readTimestamp() }
+        if flags.contains(.hasNextKey) { self.nextKey = try? buffer.readKey() }
+        if flags.contains(.hasPlace), let place = try? WorkerPlace(reading: &buffer) { self.place = place }
+        if flags.contains(.hasEphemeralStated) { self.ephemeralStated = try? buffer.readTimestamp() }
     }
 
     package func key(withID id: String) -> AuthenticationKey? {
@@ -69,8 +79,13 @@ package struct MachineRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         buffer.writeKey(self.key)
         buffer.writeTimestamp(self.since)
-        let flags = UInt8(flags: self.nextKey != nil, !self.place.isEmpty, self.ephemeralStated != nil)
-        if self.ephemeralSeconds != nil || flags != 0 { buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, flags) }
+        var flags: Flags = []
+        if self.nextKey != nil { flags.insert(.hasNextKey) }
+        if !self.place.isEmpty { flags.insert(.hasPlace) }
+        if self.ephemeralStated != nil { flags.insert(.hasEphemeralStated) }
+        if self.ephemeralSeconds != nil || !flags.isEmpty {
+            buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, flags.rawValue)
+        }
         if let nextKey { buffer.writeKey(nextKey) }
         self.place.write(into: &buffer)
         if let ephemeralStated { buffer.writeTimestamp(ephemeralStated) }
@@ -144,6 +159,18 @@ package struct InvitationRecord: Equatable, Sendable {
         }
     }
 
+    /// The raw values are stored.
+    private struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        static let replaces = Flags(rawValue: 1)
+        static let hasEphemeralSeconds = Flags(rawValue: 2)
+        static let hasPlace = Flags(rawValue: 4)
+        static let hasEphemeralStated = Flags(rawValue: 8)
+        static let repeatsDial = Flags(rawValue: 16)
+        static let repeatsNodeIP = Flags(rawValue: 32)
+    }
+
     package var terms: InvitationTerms
     package var key: AuthenticationKey
     package var usesLeft: UInt32
@@ -170,14 +197,15 @@ package struct InvitationRecord: Equatable, Sendable {
     package init?(_ bytes: [UInt8]?) {
         var buffer = ByteBuffer(bytes: bytes ?? [])
         guard let terms = try? InvitationTerms(reading: &buffer), let key = try? buffer.readKey(),
-            let (uses, flags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self)
+            let (uses, rawFlags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self)
         else { return nil }
-        self.init(terms: terms, key: key, usesLeft: uses, replaces: flags & 1 != 0)
-        if flags & 2 != 0 { self.ephemeralSeconds = buffer.readInteger() }
-        if flags & 4 != 0, let place = try? WorkerPlace(reading: &buffer) { self.place = place }
-        if flags & 8 != 0 { self.ephemeralStated = try? buffer.readTimestamp() }
-        self.repeatsDial = flags & 16 != 0
-        self.repeatsNodeIP = flags & 32 != 0
+        let flags = Flags(rawValue: rawFlags)
+        self.init(terms: terms, key: key, usesLeft: uses, replaces: flags.contains(.replaces))
+        if flags.contains(.hasEphemeralSeconds) { self.ephemeralSeconds = buffer.readInteger() }
+        if flags.contains(.hasPlace), let place = try? WorkerPlace(reading: &buffer) { self.place = place }
+        if flags.contains(.hasEphemeralStated) { self.ephemeralStated = try? buffer.readTimestamp() }
+        self.repeatsDial = flags.contains(.repeatsDial)
+        self.repeatsNodeIP = flags.contains(.repeatsNodeIP)
         self.issuer = Issuer(reading: &buffer)
     }
 
@@ -185,10 +213,14 @@ package struct InvitationRecord: Equatable, Sendable {
         var buffer = ByteBuffer()
         self.terms.write(into: &buffer)
         buffer.writeKey(self.key)
-        let flags = UInt8(
-            flags: self.replaces, self.ephemeralSeconds != nil, !self.place.isEmpty, self.ephemeralStated != nil,
-            self.repeatsDial, self.repeatsNodeIP)
-        buffer.writeMultipleIntegers(self.usesLeft, flags)
+        var flags: Flags = []
+        if self.replaces { flags.insert(.replaces) }
+        if self.ephemeralSeconds != nil { flags.insert(.hasEphemeralSeconds) }
+        if !self.place.isEmpty { flags.insert(.hasPlace) }
+        if self.ephemeralStated != nil { flags.insert(.hasEphemeralStated) }
+        if self.repeatsDial { flags.insert(.repeatsDial) }
+        if self.repeatsNodeIP { flags.insert(.repeatsNodeIP) }
+        buffer.writeMultipleIntegers(self.usesLeft, flags.rawValue)
         if let ephemeralSeconds { buffer.writeInteger(ephemeralSeconds) }
         self.place.write(into: &buffer)
         if let ephemeralStated { buffer.writeTimestamp(ephemeralStated) }

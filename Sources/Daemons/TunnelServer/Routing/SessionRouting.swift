@@ -8,27 +8,30 @@ import TunnelWire
 
 /// The routes that one client claims, and what it is told of the cluster in return. Bound to the client's event loop.
 final class SessionRouting {
+    /// What the client's credential and link establish about it.
+    struct ClientDetails {
+        /// Whether the credential is bound to names.
+        let isBoundToName: Bool
+        /// From the client's enrolment; nil with any other credential.
+        let place: WorkerPlace?
+        /// The remote address of the link; empty until the client has linked to this process.
+        let source: String
+    }
+
     private let client: String
     private let driver: SessionDriver
     private let access: AccessSource
     private let directory: ClusterDirectory
-    /// Whether the client's credential is bound to names. A change takes effect with `applyRules`.
-    var isBoundToName: Bool
-    /// From the client's enrolment; nil with any other credential. Likewise.
-    var place: WorkerPlace?
-    /// The address of the client's link. Likewise.
-    var source: String = ""
+    private(set) var details: ClientDetails
     /// Nil until the client has sent PATHS on its present link.
     private(set) var paths: SessionPaths?
     private var claimed = RouteClaims()
     /// The claims of a backup have no effect.
-    var holdsName = false {
-        didSet { self.applyRules() }
-    }
+    private var holdsName = false
     private(set) var allowed = RouteClaims()
     private(set) var refused: [ClaimPolicy.Refused] = []
     /// The services that are unhealthy here and that the client reports healthy on another server.
-    var healthyElsewhere: Set<String> = []
+    private(set) var healthyElsewhere: Set<String> = []
     /// The client has sent ROUTES on its present link, and so understands NODE and DEAD.
     private var isListening = false
     private var lastDead: DeadServers?
@@ -43,15 +46,13 @@ final class SessionRouting {
     /// The only source that the client's packets may have; nil if it may send none.
     private(set) var nodeAddress: NodeAddress?
     /// Without a link, other servers must not send packets for the client to this one.
-    var isLinked = true {
-        didSet { if self.claimed.carriesPackets { self.applyRules() } }
-    }
+    private var isLinked = true
 
     init(
         client: String, isBoundToName: Bool, driver: SessionDriver, access: AccessSource, directory: ClusterDirectory
     ) {
         self.client = client
-        self.isBoundToName = isBoundToName
+        self.details = ClientDetails(isBoundToName: isBoundToName, place: nil, source: "")
         self.driver = driver
         self.access = access
         self.directory = directory
@@ -59,6 +60,19 @@ final class SessionRouting {
 
     private var rules: Live<ServerRules> { self.access.rules }
     private var table: RoutingTable { self.access.routing }
+
+    /// The routes change only with the next `applyRules`, because `isWithdrawn` has to compare the old ones with the new first.
+    func update(_ details: ClientDetails) { self.details = details }
+
+    func setHoldsName(_ holdsName: Bool) {
+        self.holdsName = holdsName
+        self.applyRules()
+    }
+
+    func setLinked(_ isLinked: Bool) {
+        self.isLinked = isLinked
+        if self.claimed.carriesPackets { self.applyRules() }
+    }
 
     /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
     func received(_ claims: RouteClaims, answering clusterInfo: ClusterInfo) {
@@ -78,14 +92,16 @@ final class SessionRouting {
         self.applyRules()
     }
 
-    func answerPaths() { self.paths?.answer(on: self.driver, from: self.source, isEnrolled: self.place != nil) }
+    func received(_ services: HealthyElsewhere) { self.healthyElsewhere = Set(services.names) }
+
+    func answerPaths() { self.paths?.answer(on: self.driver, from: self.details.source, isEnrolled: self.details.place != nil) }
 
     func resumed(by peer: AuthenticatedPeer) {
         // It may have been downgraded in place.
         self.paths.take()?.isActive = false
         self.isListening = false
         self.healthyElsewhere = []
-        self.isLinked = true
+        self.setLinked(true)
         self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())
     }
 
@@ -101,8 +117,8 @@ final class SessionRouting {
         allowed.carriesPackets = self.nodeAddress != nil && self.isLinked
         allowed.carriesIPv6 = allowed.carriesPackets && self.claimed.carriesIPv6
         self.paths?.isActive = self.nodeAddress != nil
-        allowed.locator = self.place.flatMap { self.paths?.locator(seenAt: self.source, place: $0) }
-        allowed.isOrdinaryNode = allowed.isNode && self.place?.nodeIP != nil
+        allowed.locator = self.details.place.flatMap { self.paths?.locator(seenAt: self.details.source, place: $0) }
+        allowed.isOrdinaryNode = allowed.isNode && self.details.place?.nodeIP != nil
         self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused
@@ -126,7 +142,7 @@ final class SessionRouting {
         if !isAllowed {
             info.problem = self.holdsName ? "a shared token does not prove a node's name" : "another installation has this name"
         } else if let nodes = self.table.nodes {
-            info = nodes.info(for: self.client, earlier: self.claimed.device?.address, place: self.place)
+            info = nodes.info(for: self.client, earlier: self.claimed.device?.address, place: self.details.place)
         }
         self.nodeAddress = info.address
         guard self.isListening, info != self.lastNetwork else { return }
@@ -136,7 +152,7 @@ final class SessionRouting {
 
     private func review() -> (allowed: RouteClaims, refused: [ClaimPolicy.Refused]) {
         guard self.holdsName, !self.claimed.isEmpty else { return (RouteClaims(), []) }
-        return self.rules.current.claims.review(self.claimed, of: self.client, isBoundToName: self.isBoundToName)
+        return self.rules.current.claims.review(self.claimed, of: self.client, isBoundToName: self.details.isBoundToName)
     }
 
     func announce(_ clusterInfo: ClusterInfo) {

@@ -1,5 +1,6 @@
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Daemon
 import Identity
 import Logging
@@ -129,7 +130,8 @@ final class ClientSession: SessionDelegate {
         self.tokenID = frozen.tokenID
         // The review after the handoff ends a session that is no longer admitted.
         self.credential = try? dependencies.access.current.admit(frozen.name, tokenID: frozen.tokenID, key: nil).get()
-        self.notePlace()
+        self.routing.update(
+            SessionRouting.ClientDetails(isBoundToName: frozen.isNode ?? false, place: self.enrolledPlace, source: ""))
         self.awaitedUntil = driver.environment.now + Self.resumeTimeout
         self.routing.claim(RouteClaims(isNode: frozen.isNode ?? false, destinations: frozen.routes ?? []))
         self.register = frozen.version.map { Register(version: $0, exposures: frozen.exposures.map(\.declaration)) }
@@ -208,33 +210,29 @@ final class ClientSession: SessionDelegate {
         self.address = peer.address
         self.software = peer.hello.software
         self.linkedSince = peer.since
-        self.routing.source = peer.address
         self.tokenID = peer.token?.id
         self.key = peer.token?.key
         self.certificate = peer.certificate
-        self.use(credential)
+        self.use(credential, from: peer.address)
     }
 
-    private func use(_ credential: ClientCredential) {
+    private func use(_ credential: ClientCredential, from source: String) {
         self.credential = credential
-        self.routing.isBoundToName = credential != .shared
-        self.notePlace()
+        self.routing.update(
+            SessionRouting.ClientDetails(isBoundToName: credential != .shared, place: self.enrolledPlace, source: source))
         self.registration?.setCredential(credential)
     }
 
-    private func notePlace() {
-        guard case .enrolled? = self.credential else {
-            self.routing.place = nil
-            return
-        }
+    private var enrolledPlace: WorkerPlace? {
+        guard case .enrolled? = self.credential else { return nil }
         // A session outlives its revoked record by a moment, in which an ordinary Node must not count as tunnelled.
-        self.routing.place = self.dependencies.access.enrolment.worker(self.name)?.place ?? self.routing.place
+        return self.dependencies.access.enrolment.worker(self.name)?.place ?? self.routing.details.place
     }
 
     /// Ends the session if it would no longer be admitted, and returns whether it goes on.
     func reviewCredential(_ access: ClientAccess) -> Bool {
         switch access.admit(self.name, tokenID: self.tokenID, key: self.key, earlier: self.credential) {
-        case .success(let credential): self.use(credential)
+        case .success(let credential): self.use(credential, from: self.routing.details.source)
         case .failure(let denial): self.driver.end(.closedHere(.forbidden, denial.reason))
         }
         return !self.driver.isEnded
@@ -255,7 +253,7 @@ final class ClientSession: SessionDelegate {
 
     func announcePeers() {
         let servers: ServerList = self.dependencies.servers
-        let peers: Peers = self.routing.place?.nodeIP == nil ? servers.peers : servers.peersOnLAN
+        let peers: Peers = self.routing.details.place?.nodeIP == nil ? servers.peers : servers.peersOnLAN
         self.driver.send(
             .peers(servers.addingLinkAddress(to: peers, over: self.driver.socketAddresses, always: self.forgetsLinkAddress)))
     }
@@ -332,7 +330,7 @@ final class ClientSession: SessionDelegate {
             since: since, driver: self.driver, rules: self.dependencies.rules, directory: self.dependencies.directory,
             ports: self.dependencies.ports, logger: self.dependencies.logger)
         self.registration = registration
-        self.routing.holdsName = true
+        self.routing.setHoldsName(true)
         self.route?.localBegan(self.driver)
         self.dependencies.routing.signal.notify()
         return registration
@@ -343,7 +341,7 @@ final class ClientSession: SessionDelegate {
         self.route?.localEnded()
         self.registration = nil
         registration.close()
-        self.routing.holdsName = false
+        self.routing.setHoldsName(false)
         self.dependencies.routing.signal.notify()
     }
 
@@ -392,13 +390,13 @@ final class ClientSession: SessionDelegate {
         if case .routes(let claims) = message { self.routing.received(claims, answering: self.dependencies.servers.clusterInfo) }
         if case .paths(let report) = message { self.routing.received(report) }
         if case .podsQuery(let version) = message { self.routing.received(version) }
-        if case .elsewhere(let services) = message { self.routing.healthyElsewhere = Set(services.names) }
+        if case .elsewhere(let services) = message { self.routing.received(services) }
     }
 
     func session(_ session: SessionDriver, lostLink cause: LinkLoss) {
         self.onChange(self)
         self.route?.localLost()
-        self.routing.isLinked = false
+        self.routing.setLinked(false)
         self.hasTimedOut = cause == .silent || self.isLate
         self.dependencies.logger.info("client lost its link", metadata: self.logMetadata.merging(["cause": "\(cause)"]) { $1 })
     }
