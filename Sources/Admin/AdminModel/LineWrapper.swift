@@ -23,7 +23,7 @@ package struct LineWrapper: Sendable {
         var lines: [String] = []
         var isBlock = false
         for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
-            isBlock = line.isEmpty || isBlock && line.hasPrefix(" ")
+            isBlock = line.isEmpty || (isBlock && line.hasPrefix(" "))
             lines += isBlock || line.count <= self.width ? [String(line)] : self.lines(of: line)
         }
         return lines.joined(separator: "\n")

@@ -50,7 +50,9 @@ package struct StateFile: Sendable {
     private static func isTooOpen(_ file: stat, _ path: String) -> Bool {
         guard file.st_mode & 0o007 == 0 else { return true }
         guard file.st_mode & 0o070 != 0 else { return false }
-        if file.st_mode & 0o222 == 0 || file.st_mode & 0o020 == 0 && file.st_uid == 0 && file.st_gid != 0 { return false }
+        let isReadOnly: Bool = file.st_mode & 0o222 == 0
+        let isAssignedByRoot: Bool = file.st_mode & 0o020 == 0 && file.st_uid == 0 && file.st_gid != 0
+        if isReadOnly || isAssignedByRoot { return false }
         // For `fsGroup` the kubelet opens every file of a persistent volume to that group, and sets the setgid bit on directories.
         var directory = stat()
         return stat(parent(of: path), &directory) != 0 || directory.st_mode & S_ISGID == 0 || directory.st_gid != file.st_gid

@@ -277,8 +277,8 @@ extension Records {
     /// Whether an invitation still gives its holder something: it is open, or a controller that has used it is not a voter yet
     /// and can repeat its join to get the cluster secret again.
     package func isUsable(_ invitation: InvitationRecord, at now: Timestamp) -> Bool {
-        invitation.isOpen(at: now)
-            || invitation.terms.role == .controller && !invitation.isObsolete(at: now)
-                && self.names(of: .controller).contains(where: invitation.terms.names.matches)
+        if invitation.isOpen(at: now) { return true }
+        return invitation.terms.role == .controller && !invitation.isObsolete(at: now)
+            && self.names(of: .controller).contains(where: invitation.terms.names.matches)
     }
 }

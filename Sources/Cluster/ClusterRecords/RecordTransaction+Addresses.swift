@@ -29,7 +29,7 @@ extension RecordTransaction {
     ) throws(EnrolmentError) -> IPAddress {
         let isServer = if case .server = holder { true } else { false }
         let old = NodeAddressRecord(self.read(holder.key))
-        if let old, range.contains(old.address) || old.released == nil && !isServer {
+        if let old, range.contains(old.address) || (old.released == nil && !isServer) {
             self.write(holder.key, NodeAddressRecord(address: old.address).bytes)
             return old.address
         }

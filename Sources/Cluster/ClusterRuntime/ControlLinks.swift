@@ -231,8 +231,9 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         let party: LocalParty = self.proof.party
         let gate = TimelineGate(state)
         self.proof.replace(timeline: gate)
+        let hasJoinedCluster: Bool = party.cluster.isEmpty && state.cluster != nil
         // A server without a state links with both sides of a split, and must not stay a bridge between them.
-        if gate.id != party.timeline.id || party.cluster.isEmpty && state.cluster != nil {
+        if gate.id != party.timeline.id || hasJoinedCluster {
             for active in Array(self.active.values.joined()) where active.link.peer.timeline != gate.id {
                 self.drop(active, Close(.superseded, "this server's timeline has changed"))
             }

@@ -96,7 +96,8 @@ struct ClientAdmin: AdminSource {
             let probes = worker.links.connections.compactMap { connection -> EventLoopFuture<PingProbe>? in
                 guard let session = connection.session, let server = connection.peer?.name else { return nil }
                 let host: String? = connection.forwarding == nil ? session.socketAddresses?.remote.ipAddress : nil
-                guard wanted == nil || connection.isUp && (wanted == server || wanted == host) else { return nil }
+                let isNamed: Bool = wanted == server || wanted == host
+                guard wanted == nil || (connection.isUp && isNamed) else { return nil }
                 let path = connection.forwarding == nil ? [name, server] : [name, PingProbe.forwarded, server]
                 let promise = eventLoop.makePromise(of: PingProbe.self)
                 session.ping { promise.succeed(PingProbe(path: path, $0)) }

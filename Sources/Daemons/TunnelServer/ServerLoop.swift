@@ -139,7 +139,7 @@ final class ServerLoop {
 
     /// Whether ending the sessions now would cut a stream short.
     func isBusy(includingEgress: Bool) -> Bool {
-        self.streamCount(includingEgress: includingEgress) > 0 || includingEgress && self.egress.connectionCount > 0
+        self.streamCount(includingEgress: includingEgress) > 0 || (includingEgress && self.egress.connectionCount > 0)
             || self.drivers.contains(where: \.hasUnconfirmedData)
     }
 

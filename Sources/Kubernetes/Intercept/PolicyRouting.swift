@@ -121,7 +121,8 @@ package struct PolicyRouting: Sendable {
         let priority = RulePriorities(among: rules, table: self.table).interception
         return rules.filter { rule in
             let takesOurs = rule.mask != 0 && self.mark & rule.mask == rule.mark && rule.priority < priority
-            return takesOurs || rule.action == .lookUp(table: self.table) && rule.priority != priority
+            let sharesTable: Bool = rule.action == .lookUp(table: self.table) && rule.priority != priority
+            return takesOurs || sharesTable
         }.map { "\($0.priority): fwmark 0x\(String($0.mark, radix: 16))/0x\(String($0.mask, radix: 16))" }
     }
 

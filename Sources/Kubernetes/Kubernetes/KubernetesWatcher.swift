@@ -40,8 +40,8 @@ package final class KubernetesWatcher: Sendable {
     package var isLoading: Bool {
         let failed = self.failedResources.withLock { $0 }
         return self.withView {
-            !$0.nodes.isLoaded && !failed.contains(Node.resource)
-                || !$0.services.isLoaded && !failed.contains(KubernetesService.resource)
+            (!$0.nodes.isLoaded && !failed.contains(Node.resource))
+                || (!$0.services.isLoaded && !failed.contains(KubernetesService.resource))
         }
     }
 

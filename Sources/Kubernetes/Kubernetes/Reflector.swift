@@ -79,8 +79,10 @@ package struct Reflector<Object: APIObject>: Sendable {
     /// Returns how long to wait.
     package mutating func failed(_ error: APIError, using rng: inout some RandomNumberGenerator) -> Duration {
         // 410: the version or continue token has expired. 504: the version is ahead of this apiserver, as after a restore of etcd.
+        let isVersionUnusable: Bool = error.status == 410 || error.status == 504
         // Repeated failures to connect: the apiserver was down, and etcd may have been restored and have passed the version again.
-        if error.status == 410 || error.status == 504 || error.status == nil && self.failures > 0 {
+        let wasDown: Bool = error.status == nil && self.failures > 0
+        if isVersionUnusable || wasDown {
             self.startOver()
         } else if error.status == nil, case .watch(let version) = self.next {
             self.next = .verify(resourceVersion: version)

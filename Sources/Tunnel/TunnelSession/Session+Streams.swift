@@ -167,7 +167,7 @@ extension Session {
 
     var hasReplayRoom: Bool {
         self.replay.footprint < self.configuration.replayBuffer
-            || self.configuration.growsReplayBuffer && self.replay.footprint < min(self.longPathMemory, self.inFlight.pathBytes)
+            || (self.configuration.growsReplayBuffer && self.replay.footprint < min(self.longPathMemory, self.inFlight.pathBytes))
     }
 
     /// With the budget exhausted, a session still reads while it holds less than two full buffers, because other sessions may

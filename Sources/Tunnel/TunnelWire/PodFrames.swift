@@ -18,7 +18,9 @@ package struct PodRoute: Sendable, Equatable {
 
     /// Whether the CNI, and not the tunnel, connects the two Nodes.
     package func sharesNetwork(with other: PodRoute) -> Bool {
-        self.node == other.node || !self.site.isEmpty && self.site == other.site || !self.isTunnelled && !other.isTunnelled
+        let isSameSite: Bool = !self.site.isEmpty && self.site == other.site
+        let isNeitherTunnelled: Bool = !self.isTunnelled && !other.isTunnelled
+        return self.node == other.node || isSameSite || isNeitherTunnelled
     }
 }
 

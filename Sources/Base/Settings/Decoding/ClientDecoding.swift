@@ -131,7 +131,7 @@ struct ClientDecoder {
         let example = "{listen: \"127.0.0.1:6443\", service: apiserver}"
         return (section.sections("forwards", example: example) ?? []).map { entry in
             let listen = entry.oneOrMore("listen", .address("127.0.0.1:6443", AddressForm(.localListener)), most: 64)
-            if !entry.has("listen") || listen?.isEmpty == true && !entry.hasItems("listen") {
+            if !entry.has("listen") || (listen?.isEmpty == true && !entry.hasItems("listen")) {
                 report.problem(
                     entry.line(of: "listen"), entry.keyPath("listen"), "a forward needs an address to listen on",
                     Hint.addition("listen: \"127.0.0.1:6443\""))

@@ -27,7 +27,7 @@ extension ServerDecoder {
 
     private func service(_ name: String, _ entry: Section) -> ServiceSettings {
         let targets = entry.list("targets", .target("127.0.0.1:6443"))
-        if !entry.has("targets") || targets?.isEmpty == true && !entry.hasItems("targets") {
+        if !entry.has("targets") || (targets?.isEmpty == true && !entry.hasItems("targets")) {
             report.problem(
                 entry.line(of: "targets"), entry.keyPath("targets"), "a service needs a target",
                 Hint.addition("targets: [\"127.0.0.1:6443\"]"))

@@ -69,7 +69,7 @@ struct Variables {
 
     private static func reference(_ text: Substring) -> (name: String, fallback: Substring?, rest: Substring)? {
         guard text.hasPrefix("${") else { return nil }
-        let name = text.dropFirst(2).prefix { $0 == "_" || $0.isASCII && ($0.isLetter || $0.isNumber) }
+        let name = text.dropFirst(2).prefix { $0 == "_" || ($0.isASCII && ($0.isLetter || $0.isNumber)) }
         let after = text[name.endIndex...]
         guard let initial = name.first, !initial.isNumber else { return nil }
         if after.hasPrefix("}") { return (String(name), nil, after.dropFirst()) }
@@ -83,7 +83,7 @@ struct Variables {
         guard text.hasPrefix("$") else { return nil }
         let word = text.dropFirst().prefix { $0 != "/" && $0 != ":" }
         let name = word.hasPrefix("(") && word.hasSuffix(")") ? word.dropFirst().dropLast() : word
-        let isName = name.allSatisfy { $0 == "_" || $0.isASCII && ($0.isUppercase || $0.isNumber) }
+        let isName = name.allSatisfy { $0 == "_" || ($0.isASCII && ($0.isUppercase || $0.isNumber)) }
         guard isName, let initial = name.first, initial.isLetter else { return nil }
         return name.count <= 64 && !PrintableText.looksLikeSecret(text) ? name : nil
     }

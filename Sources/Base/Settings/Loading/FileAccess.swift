@@ -54,7 +54,12 @@ package struct FileContents: Sendable, Equatable {
     /// Whether it is too widely readable for a secret. Group access is allowed where it is clearly intended: the file is
     /// read-only, as in a Kubernetes Secret volume with `fsGroup`, or root has assigned its group. No umask produces either.
     /// `StateFile` has the same rule.
-    var isReadableByOthers: Bool { mode & 0o004 != 0 || mode & 0o040 != 0 && mode & 0o222 != 0 && !isAssignedToGroup }
+    var isReadableByOthers: Bool {
+        let isWorldReadable: Bool = mode & 0o004 != 0
+        let isGroupReadable: Bool = mode & 0o040 != 0
+        let isReadOnly: Bool = mode & 0o222 == 0
+        return isWorldReadable || (isGroupReadable && !isReadOnly && !isAssignedToGroup)
+    }
 }
 
 /// Where configuration and secret files are read from: the machine, or a table in tests.
@@ -78,7 +83,7 @@ package struct SystemFiles: FileAccess {
     /// Whether something is there; true as well when a directory on the way may not be entered.
     package func exists(_ path: String) -> Bool {
         var status = stat()
-        return stat(path, &status) == 0 || errno != ENOENT && errno != ENOTDIR
+        return stat(path, &status) == 0 || (errno != ENOENT && errno != ENOTDIR)
     }
 
     package func names(in directory: String) throws(FileError) -> [String] {

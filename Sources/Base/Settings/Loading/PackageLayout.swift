@@ -34,6 +34,7 @@ package enum PackageLayout {
     private static func service(of path: String) -> Substring? {
         guard path.hasPrefix("\(directory)/"), path.hasSuffix(".yaml") else { return nil }
         let name = path.dropFirst(directory.count + 1).dropLast(".yaml".count)
-        return name == "server" || name == "client" || name.hasPrefix("client-") && !name.contains("/") ? name : nil
+        let isInstance: Bool = name.hasPrefix("client-") && !name.contains("/")
+        return name == "server" || name == "client" || isInstance ? name : nil
     }
 }

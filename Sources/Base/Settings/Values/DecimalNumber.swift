@@ -7,7 +7,7 @@ struct DecimalNumber {
 
     /// Removes a number from the start of `text`; nil if there is none, or it has more than `wholeDigits` before the point.
     init?(consuming text: inout Substring, wholeDigits: Int) {
-        let number = text.prefix { $0 == "." || $0.isASCII && $0.isNumber }
+        let number = text.prefix { $0 == "." || ($0.isASCII && $0.isNumber) }
         let parts = number.split(separator: ".", omittingEmptySubsequences: false)
         let fraction = parts.count > 1 ? parts[1] : ""
         guard parts.count <= 2, parts[0].count <= wholeDigits, fraction.count <= 9, let digits = Int128(parts.joined()) else {

@@ -104,8 +104,8 @@ extension Membership {
             self.actions.append(.raisedGeneration(highest + 1))
             self.announce(now)
         } else if heard.incarnation.counter > self.own.counter
-            || heard.incarnation.counter == self.own.counter
-                && MemberRecord.severity(heard.state) > MemberRecord.severity(self.me.state)
+            || (heard.incarnation.counter == self.own.counter
+                && MemberRecord.severity(heard.state) > MemberRecord.severity(self.me.state))
         {
             self.me.incarnation.counter = min(heard.incarnation.counter, Limits.incarnation - 1) + 1
             self.announce(now)

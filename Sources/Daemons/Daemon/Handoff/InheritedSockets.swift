@@ -92,7 +92,7 @@ package final class InheritedSockets: Sendable {
         guard let entry = self.take(role) else { return nil }
         guard !entry.isActivated, let bindAddress, let own = ListeningSocket.address(of: entry.descriptor) else { return entry }
         // Port 0 matches any port.
-        if own == bindAddress || bindAddress.port == 0 && own.ipAddress == bindAddress.ipAddress { return entry }
+        if own == bindAddress || (bindAddress.port == 0 && own.ipAddress == bindAddress.ipAddress) { return entry }
         close(entry.descriptor)
         return nil
     }

@@ -62,7 +62,8 @@ struct DialScope: Equatable {
         let port: Int = self.ports.contains(Int(locator.port)) ? Int(locator.port) : 0
         let claimed: [IPAddress] = locator.locals.map { IPAddress(ipv4: $0.address) } + locator.ipv6.map(\.ip)
         // The servers leave the observed address out if the two share a site.
-        let routed: [IPAddress] = claimed.filter { locator.observed.isEmpty && $0.isOfSite || self.verdict(on: $0) == .preferred }
+        let isSameSite: Bool = locator.observed.isEmpty
+        let routed: [IPAddress] = claimed.filter { (isSameSite && $0.isOfSite) || self.verdict(on: $0) == .preferred }
         var offers: [Candidate] = (claimed.filter(self.isOnLink) + routed).map {
             Candidate(address: $0, port: port, isLocal: true)
         }

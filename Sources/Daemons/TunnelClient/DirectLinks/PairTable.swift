@@ -63,7 +63,7 @@ struct PairTable {
         let relevant: [Introduction] = answers.filter { $0.isEnabled == self.isEnabled }.flatMap(\.workers)
         for (address, entries) in Dictionary(grouping: relevant, by: \.address) {
             // Any other is the answer to a question that has been withdrawn.
-            if entries.contains(where: { $0.isNeighbour || $0.name != nil && $0.name == self.lookup }) {
+            if entries.contains(where: { $0.isNeighbour || ($0.name != nil && $0.name == self.lookup) }) {
                 self.add(address, packets: .max, now: now)
             }
             self.pairs[address]?.merge(entries, now: now)

@@ -276,7 +276,8 @@ struct PathChooser {
         }
         guard trial.samples.count == Self.trialSamples else { return }
         let isFaster: Bool = rate >= trial.baseline * (trial.path == .servers ? Gain.servers : Gain.link)
-        let wins: Bool = isFaster || trial.isFavoured && (!isHeldBack || rate >= trial.baseline * Gain.favoured)
+        let isFastEnough: Bool = !isHeldBack || rate >= trial.baseline * Gain.favoured
+        let wins: Bool = isFaster || (trial.isFavoured && isFastEnough)
         if wins {
             self.win(trial, isFaster ? .faster(rate, than: trial.baseline) : .shorterRoundTrip)
             return

@@ -34,10 +34,12 @@ final class PathPinger {
     /// One probe for each address family that both Nodes have.
     func ping(_ node: String) -> EventLoopFuture<[PingProbe]> {
         let address: NodeAddress? = IPAddress(node).flatMap(self.nodeAddress)
-        if node == self.servers.settings.name || address != nil && address == self.workerSwitch.address {
+        let isOwnAddress: Bool = address != nil && address == self.workerSwitch.address
+        if node == self.servers.settings.name || isOwnAddress {
             return self.eventLoop.makeSucceededFuture([PingProbe(path: [self.servers.settings.name], rttSeconds: 0, reason: nil)])
         }
-        guard address != nil || WireName.isValid(node) && IPAddress(node) == nil else {
+        let isName: Bool = WireName.isValid(node) && IPAddress(node) == nil
+        guard address != nil || isName else {
             return self.eventLoop.makeFailedFuture(
                 AdminError.notFound("\(node) is not the name or InternalIP of a Node; see kubectl get nodes -o wide"))
         }

@@ -10,9 +10,9 @@ struct SiteIndex: Sendable {
         var subnet: Locator.Local?
 
         init?(_ locator: Locator?) {
-            guard let locator, !locator.locals.isEmpty || !locator.ipv6.isEmpty && locator.observed.count == 16 else {
-                return nil
-            }
+            guard let locator else { return nil }
+            let isSeenOverIPv6: Bool = !locator.ipv6.isEmpty && locator.observed.count == 16
+            guard !locator.locals.isEmpty || isSeenOverIPv6 else { return nil }
             // Without NAT, each worker is seen at its own address. With IPv6, a LAN shares the first 64 bits.
             self.outside = locator.isBehindNAT ? Array(locator.observed.prefix(8)) : []
             self.subnet = locator.locals.first?.subnet

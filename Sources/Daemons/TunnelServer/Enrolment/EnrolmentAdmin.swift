@@ -142,7 +142,7 @@ struct EnrolmentAdmin: AdminEnrolment {
             invitations = invitations + part.invitations
             hadAddress = hadAddress || part.hadAddress
             // This server's copy may have lacked an invitation, which it has now that its own write is committed.
-            isComplete = dryRun || part.isComplete && !part.isWorker && part.invitations == 0
+            isComplete = dryRun || (part.isComplete && !part.isWorker && part.invitations == 0)
         }
         guard isWorker || invitations > 0 else {
             if hadAddress {

@@ -151,7 +151,8 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
             throw EnrolmentError(
                 .unanswered, "\(settings.name) has another policy than the inviting controller, which has to be up")
         }
-        guard joiner.supportsReports || settings.clients == nil && self.shared.clusterSettings.current.revision == 0 else {
+        let hasNoPolicy: Bool = settings.clients == nil && self.shared.clusterSettings.current.revision == 0
+        guard joiner.supportsReports || hasNoPolicy else {
             throw EnrolmentError(
                 .refused, "\(joiner.name) runs a version before 0.3.0, which would ignore the policy: upgrade it first")
         }

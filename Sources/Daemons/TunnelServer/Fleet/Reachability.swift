@@ -56,9 +56,7 @@ struct Reachability {
     private static func address(of sighting: Sighting) -> IPAddress? { HostPort(sighting.address)?.address?.unmapped }
 
     /// Such an address may belong to another network of the servers' site.
-    private static func isInternal(_ address: IPAddress) -> Bool {
-        address.isPrivate || address.isIPv6 && address.bytes[0] & 0xFE == 0xFC
-    }
+    private static func isInternal(_ address: IPAddress) -> Bool { address.isPrivate || address.isUniqueLocal }
 
     private static func together(_ sightings: [String: Sighting]) -> Set<String> {
         let ordered: [(key: String, value: Sighting)] = sightings.sorted { $0.value.lastSeen < $1.value.lastSeen }

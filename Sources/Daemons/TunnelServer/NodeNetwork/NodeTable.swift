@@ -83,7 +83,7 @@ struct NodeTable: Sendable {
 
         /// Whether the Node is reached without a client.
         func isHost(_ node: Node) -> Bool {
-            node.isControlPlane || !self.tunnelled.contains(node.name) && self.addresses[.worker(node.name)] == nil
+            node.isControlPlane || (!self.tunnelled.contains(node.name) && self.addresses[.worker(node.name)] == nil)
         }
     }
 

@@ -96,6 +96,6 @@ struct ServiceState: Sendable {
     /// - Parameter address: nil if it is not known, as for a connection that was taken over from another process.
     func isAbandoned(_ address: TargetAddress?, isHealthyElsewhere: Bool) -> Bool {
         self.settings.health.resetAfter > .zero && (self.isHealthy || isHealthyElsewhere)
-            && self.targets.allSatisfy { $0.hasFailed || address != nil && $0.address != address }
+            && self.targets.allSatisfy { $0.hasFailed || (address != nil && $0.address != address) }
     }
 }

@@ -62,7 +62,8 @@ package struct Kubeconfig: Sendable, Equatable {
         let tokenFile: Contents? = try reader.file(namedBy: user.field("tokenFile"))
         let token: String? = try user.field("token").text()
         config.token = (tokenFile?.bytes ?? token.map { Array($0.utf8) }).map(Self.secret)
-        guard config.token != nil || config.certificate != nil && config.key != nil else {
+        let hasKeyPair: Bool = config.certificate != nil && config.key != nil
+        guard config.token != nil || hasKeyPair else {
             throw user.invalid(
                 "it has no usable credentials", "give it a token, or a client certificate and key (no exec plugin)")
         }

@@ -37,7 +37,7 @@ struct Expose: MachineCommand {
     @OptionGroup var connection: Connection
 
     func validate() throws {
-        guard target != nil || name == nil && port == nil && !remove else {
+        guard target != nil || (name == nil && port == nil && !remove) else {
             throw ValidationError("Missing expected argument '<target>'")
         }
     }

@@ -60,7 +60,7 @@ final class SocketBridge: Sendable {
         var rest = bytes
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.write(sink, $0.baseAddress, $0.count) }
-            guard count >= 0 || Self.isTransient(errno) && self.wait(for: POLLOUT, on: sink) else { return false }
+            guard count >= 0 || (Self.isTransient(errno) && self.wait(for: POLLOUT, on: sink)) else { return false }
             rest = rest.dropFirst(max(0, count))
         }
         return true

@@ -41,7 +41,8 @@ struct BackupCommand: AsyncParsableCommand {
             throw SetupError(.configuration, "there is no \(existing.configurationPath); run this on a controller")
         }
         let (backup, doubts) = try await controller.backUp()
-        if keep != nil || file.hasSuffix("/") || file != "-" && BackupDirectory.exists(file) {
+        let isDirectory: Bool = keep != nil || file.hasSuffix("/") || (file != "-" && BackupDirectory.exists(file))
+        if isDirectory {
             let directory = BackupDirectory(file, for: backup)
             try directory.create()
             try write(backup, to: SecretFile(directory.file))

@@ -123,7 +123,7 @@ struct Join: MachineCommand {
 
     private func role(for invitation: Invitation) throws -> Role {
         if invitation.terms.role == .controller { return .server }
-        guard addresses.isEmpty || addresses.hasOnlyListen && invitation.place.dial != nil else {
+        guard addresses.isEmpty || (addresses.hasOnlyListen && invitation.place.dial != nil) else {
             throw SetupError(
                 .usage,
                 "the invitation is for a worker, which takes no --advertise, --peer-address or --listen; "
@@ -183,7 +183,8 @@ struct Join: MachineCommand {
             // A terminal sends no end of file. A wrapped invitation continues on the next line, and an empty line ends it.
             guard isTerminal, byte == UInt8(ascii: "\n") else { continue }
             let hasBegun = bytes.count == 2 || bytes.contains(PastedInvitation.prefix.utf8)
-            if hasBegun && bytes.suffix(2) == [10, 10] || (try? Self.parse(bytes)) != nil { break }
+            let endsWithEmptyLine: Bool = hasBegun && bytes.suffix(2) == [10, 10]
+            if endsWithEmptyLine || (try? Self.parse(bytes)) != nil { break }
         }
         // The rest of a pasted mail must not reach the shell, or answer a question.
         if isTerminal { tcflush(STDIN_FILENO, TCIFLUSH) }

@@ -30,7 +30,7 @@ struct Restore: MachineCommand {
 
     func validate() throws {
         guard file != nil || undo else { throw ValidationError("Missing expected argument '<file>'") }
-        guard !undo || file == nil && name == nil && addresses.isEmpty else {
+        guard !undo || (file == nil && name == nil && addresses.isEmpty) else {
             throw ValidationError("--undo takes no file, name or address.")
         }
     }

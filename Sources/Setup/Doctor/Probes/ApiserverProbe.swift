@@ -30,7 +30,8 @@ enum ApiserverProbe {
         guard let path = connection?["transport"]?["uds"]?["udsName"]?.string else { return .tcp }
         let isOurs = socket.map { Self.isSameFile(root + path, $0) } ?? false
         // A pod keeps the directory that it mounted, even after that was deleted and created again.
-        return .socket(path, isVisible: isOurs || path != socket && access(root + path, F_OK) == 0, isOurs: isOurs)
+        let isVisible: Bool = isOurs || (path != socket && access(root + path, F_OK) == 0)
+        return .socket(path, isVisible: isVisible, isOurs: isOurs)
     }
 
     private static func isSameFile(_ one: String, _ other: String) -> Bool {

@@ -28,7 +28,8 @@ enum FirstPacket {
         guard (try? uplink.apply(to: descriptor)) != nil else { return nil }
         let code: CInt = address.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
         // IPv6 reports the lack of a source address before that of a route.
-        if Self.routingErrors.contains(code) || code == EADDRNOTAVAIL && uplink.source(toward: address) == nil {
+        let lacksSource: Bool = code == EADDRNOTAVAIL && uplink.source(toward: address) == nil
+        if Self.routingErrors.contains(code) || lacksSource {
             self = .unrouted
             return
         }

@@ -145,7 +145,7 @@ extension ProbeOutcome {
 
     /// - Parameter elapsed: since the dial began. A stall is the same whichever end gives up first.
     init(_ error: HandshakeError, after elapsed: Duration = .zero) {
-        let isHungUp: Bool = error.isGreetingCut || error.failure == .disconnected && error.heard == nil
+        let isHungUp: Bool = error.isGreetingCut || (error.failure == .disconnected && error.heard == nil)
         self =
             switch error.failure {
             case _ where error.isConnectionRefused: .connectionRefused

@@ -100,7 +100,8 @@ struct CNISteps: Sendable {
         let isMissing = nodes.contains {
             ($0.status?.conditions ?? []).compactMap(\.message).contains { $0.contains("NetworkPluginNotReady") }
         }
-        return (isMissing || nodes.isEmpty && daemonSets.isEmpty ? .missing : .unknown, nil)
+        let isEmptyCluster: Bool = nodes.isEmpty && daemonSets.isEmpty
+        return (isMissing || isEmptyCluster ? .missing : .unknown, nil)
     }
 
     func configMap(_ name: String, of daemonSet: Workload) async throws -> [String: String] {

@@ -148,7 +148,7 @@ package struct NodeNetworkSteps: Sendable {
     /// - Parameter keepsAddress: in the state directory, for a daemon that is installed again.
     package func kernelCleanup(keepsAddress: Bool) -> [Step] {
         let file = NodeAssignmentFile(directory: self.existing.stateDirectory)
-        let isOwn: Bool = file.exists || self.existing.record?.nodeNetwork != nil && NodeKernel.isAbandoned
+        let isOwn: Bool = file.exists || (self.existing.record?.nodeNetwork != nil && NodeKernel.isAbandoned)
         return isOwn ? [Self.deviceRemoval(forgetting: keepsAddress ? nil : file)] : []
     }
 

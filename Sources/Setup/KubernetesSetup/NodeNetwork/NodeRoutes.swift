@@ -63,7 +63,7 @@ struct NodeRoutes {
 
     /// What the device hides on this machine, and what it cannot reach.
     var sideEffects: [String] {
-        Self.reasons(of: self.rows.filter { $0.via == .local || $0.via == nil || $0.via == .tunnel && $0.state == .ok })
+        Self.reasons(of: self.rows.filter { $0.via == .local || $0.via == nil || ($0.via == .tunnel && $0.state == .ok) })
     }
 
     /// On a server: the side effects that only say that a control plane Node runs no server.

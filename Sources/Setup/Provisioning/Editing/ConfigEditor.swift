@@ -48,7 +48,8 @@ struct ConfigEditor {
             let rest = self.lines[index].drop { $0 == " " }
             guard let first = rest.first, first != "#" else { continue }
             let indent: Int = self.lines[index].count - rest.count
-            guard indent > depth || indent == depth && (rest.hasPrefix("- ") || "]}".contains(first)) else { break }
+            let isItemOrClosingBracket: Bool = rest.hasPrefix("- ") || "]}".contains(first)
+            guard indent > depth || (indent == depth && isItemOrClosingBracket) else { break }
             end = index + 1
         }
         return entry.line - 1..<end

@@ -130,7 +130,7 @@ package struct SetupPlan: Sendable {
     package var leavesDaemonRunning: Bool {
         if replacesToken && existing.isRunning { return true }
         let isCurrent = existing.secret == secret && existing.configuration == configuration.text
-        return existing.machine.usesSystemd || existing.isRunning && isCurrent && existing.proxyPassword == proxyPassword
+        return existing.machine.usesSystemd || (existing.isRunning && isCurrent && existing.proxyPassword == proxyPassword)
     }
 
     package var firewallNeeds: FirewallNeeds {

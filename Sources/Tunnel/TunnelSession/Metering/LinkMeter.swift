@@ -78,7 +78,7 @@ package struct LinkMeter {
         let isLong: Bool = self.last.shortestRoundTrip >= Self.shortestBufferedPath
         if isLong, self.share(where: { $0.after.isPeerWindowFull && !$0.hasQueue }) >= 0.3 { return .receiveBuffer }
         if isLong, self.share(where: { $0.after.isSendBufferFull && !$0.hasQueue }) >= 0.3 { return .sendBuffer }
-        let isLineFull: Bool = isBacklogged && (isLong || !isBusy && self.share { $0.after.isPeerWindowFull } < 0.25)
+        let isLineFull: Bool = isBacklogged && (isLong || (!isBusy && self.share { $0.after.isPeerWindowFull } < 0.25))
         if isLineFull { return lastingLoss > 0 && self.hasEmptyQueue ? .loss : .line }
         // The link's congestion control would have held data back before its own packets made the queue this long.
         let hasLongQueue: Bool = self.share(where: \.hasLongQueue) >= 0.75
@@ -86,7 +86,7 @@ package struct LinkMeter {
         // A pod's connection holds its own data back, so it can fill the line although the link has no backlog. Jitter looks like
         // its queue, but then the link has also delivered bursts at a far higher rate. On a short path, a shaper lets any
         // burst pass.
-        let isQueued: Bool = self.share { $0.hasAnyQueue || isLong && $0.after.isBacklogged } >= 0.75
+        let isQueued: Bool = self.share { $0.hasAnyQueue || (isLong && $0.after.isBacklogged) } >= 0.75
         if isQueued, !isLong || self.share(where: { $0.after.deliveryRate / 2 <= rate }) >= 0.5 { return .line }
         if isBusy { return .senderCPU }
         return hasLongQueue ? .congestion : nil

@@ -87,7 +87,7 @@ package final class DatagramListener {
     /// Replies from the address that was asked, or the source would ignore it. A broadcast address cannot be a source.
     private func reply(_ datagram: ByteBuffer, _ key: Key) {
         let send = { DatagramMessages.send(datagram, on: self.socket.descriptor, to: key.source, from: $0) }
-        if send(key.destination) || errno != EAGAIN && send(nil) { return }
+        if send(key.destination) || (errno != EAGAIN && send(nil)) { return }
         self.environment.metrics.datagrams.dropped(.socket)
     }
 

@@ -72,6 +72,6 @@ struct DialPlan {
 extension HandshakeError {
     /// False if a gotunnel server has answered, unless the proxy has intercepted TLS.
     fileprivate var mayBeCausedByProxy: Bool {
-        self.failure == .tls || self.heard == nil && self.closeFrame == nil && !self.isAlert
+        self.failure == .tls || (self.heard == nil && self.closeFrame == nil && !self.isAlert)
     }
 }

@@ -27,7 +27,7 @@ struct WebSocketHandshake {
         else { return nil }
         var target = field.value.prefix { $0 != "#" }
         if let slashes = target.firstRange(of: "//"), case let scheme = target[..<slashes.lowerBound].lowercased(),
-            scheme.isEmpty || scheme.hasSuffix(":") && scheme.dropLast().allSatisfy(\.isLetter)
+            scheme.isEmpty || (scheme.hasSuffix(":") && scheme.dropLast().allSatisfy(\.isLetter))
         {
             let authority = target[slashes.upperBound...].prefix { !"/?".contains($0) }
             let other = HostPort.server("wss://\(authority)")

@@ -112,7 +112,8 @@ package struct Packet: Sendable, Equatable {
         case .udp where offload.segmentation.isOverlay: return OverlaySegments(offload, ip) != nil
         // Further in, it is the checksum of an overlay's inner packet.
         case .udp:
-            return isWhole && (depth == 0 && offload.checksumOffset == UDPHeader.checksumOffset || depth >= UDPHeader.length)
+            let isOwnChecksum: Bool = depth == 0 && offload.checksumOffset == UDPHeader.checksumOffset
+            return isWhole && (isOwnChecksum || depth >= UDPHeader.length)
         case .ipip: return isWhole && depth >= IPv4Header.length
         default: return false
         }

@@ -139,7 +139,7 @@ struct ServerDirectory: Sendable {
         for (name, var entry) in before where name != complete.announcer && !linked.contains(name) {
             let isMember = members.contains(name)
             // Of a former member's word, only what the complete list has no address for is still of use.
-            entry.announcement.servers.removeAll { !members.contains($0.name) || !isMember && located.contains($0.name) }
+            entry.announcement.servers.removeAll { !members.contains($0.name) || (!isMember && located.contains($0.name)) }
             self.learnedByAnnouncer[name] = entry.announcement.servers.isEmpty ? nil : entry
         }
         return self.learnedByAnnouncer != before
