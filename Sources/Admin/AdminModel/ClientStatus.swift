@@ -32,7 +32,7 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var services: [String]?
     /// The cluster's Kubernetes distribution, such as `k3s`; left out for kubeadm, and until a server has said so.
     package var distribution: String?
-    /// Its address in the node network; left out if it has none.
+    /// The client's address in the node network; left out if it has none.
     package var nodeAddress: String?
 
     private enum CodingKeys: String, CodingKey {
@@ -130,7 +130,7 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     package enum Cause: String, Codable, Sendable {
         /// The cluster has no leader to assign its dynamic port.
         case awaitsPort = "awaits_port"
-        /// Its fixed port is another exposure's, or is reserved for one.
+        /// Another exposure holds the fixed port, or has a reservation for it.
         case portTaken = "port_taken"
     }
 

@@ -4,28 +4,28 @@ import Support
 package struct NodeRow: Codable, Sendable, Equatable {
     package enum Role: String, Codable, Sendable {
         case controller, worker
-        /// It is a Kubernetes Node, but no member of the tunnel.
+        /// A Kubernetes Node that runs no gotunnel daemon.
         case other
     }
 
     package enum State: String, Codable, Sendable {
         case online, offline, restarting
-        /// It has just stopped answering.
+        /// The machine has just stopped answering.
         case suspect
-        /// It has no link that could tell.
+        /// The machine has no link that could show its state.
         case unknown
     }
 
     package enum Vote: String, Codable, Sendable {
         case leader, voter, learner
-        /// It is listed as a voter, but has lost its state.
+        /// The controller is listed as a voter, but has lost its state.
         case lost
     }
 
     package var name: String
     package var role: Role
     package var state: State
-    /// It is `null` unless this is a controller of a cluster. With etcd, only the leader has one.
+    /// `null` unless the machine is a controller of a cluster. With etcd, only the leader has a value.
     @OrNull package var vote: Vote? = nil
     /// The address at which other Nodes reach it; `null` without one.
     @OrNull package var nodeAddress: String? = nil

@@ -56,7 +56,7 @@ package struct TraceReport: Codable, Sendable, Equatable {
     /// The cases are in the order in which they happen.
     package enum Leg: String, Codable, Sendable, CaseIterable {
         case request, reply
-        /// These follow TCP's handshake.
+        /// The packets after the TCP handshake.
         case laterRequest, laterReply
     }
 

@@ -3,7 +3,7 @@ extension RouteRow {
     package enum Via: Hashable, Sendable {
         /// A server dials it without a tunnel, or two workers have a direct link.
         case direct
-        /// It is this machine's own address or podCIDR.
+        /// The destination is this machine's own address or podCIDR.
         case local
         /// The kernel routes it into the node network's device.
         case tunnel

@@ -3,9 +3,9 @@ package struct RouteRow: Codable, Sendable, Equatable {
     package enum Kind: String, Codable, Sendable {
         /// A Node's name, one of its addresses, and its podCIDR.
         case node, address, pods
-        /// It comes from a client's `addresses` or `routes`.
+        /// An entry of a client's `addresses` or `routes`.
         case route
-        /// It comes from `server.egress.direct`.
+        /// An entry of `server.egress.direct`.
         case direct
         case intercept
         /// A podCIDR or kubelet of the pod network, as this machine's Node reaches it.
@@ -22,7 +22,7 @@ package struct RouteRow: Codable, Sendable, Equatable {
 
     package var destination: String
     package var kind: Kind
-    /// It is `null` if there is no route.
+    /// `null` if there is no route.
     @OrNull package var via: Via?
     package var state: State
     /// Why the state is not `ok`, or a path is not direct; left out otherwise.
@@ -67,6 +67,6 @@ extension RouteRow {
         return name
     }
 
-    /// This has a meaning only for a row of the node network.
+    /// Meaningful only for a row of the node network.
     package var isIPv6: Bool { self.destination.contains(":") }
 }

@@ -117,7 +117,7 @@ package struct StreamRow: Codable, Sendable, Equatable {
         case forward
         /// From the servers' side to something of the client's network.
         case exposure
-        /// It runs between two Nodes of the pod network.
+        /// A stream between two Nodes of the pod network.
         case pod
     }
 

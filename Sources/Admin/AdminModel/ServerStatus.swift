@@ -125,7 +125,7 @@ extension ServerStatus {
             + "or a lack of CPU, and raise server.cluster.election_timeout if the cause stays"
     }
 
-    /// It has neither a cluster nor a peer from which to get one.
+    /// Whether the server has neither cluster state nor a peer from which to get it.
     package var lacksState: Bool { role != .single && cluster == nil && servers == nil && voters.isEmpty && peers.isEmpty }
 
     /// The voters, or with etcd the servers that the cluster lists.

@@ -3,12 +3,12 @@ package struct SplitStatus: Codable, Sendable, Equatable {
     /// A controller on the other side.
     package struct Controller: Codable, Sendable, Equatable, CustomStringConvertible {
         package enum State: String, Codable, Sendable {
-            /// Its side has a leader.
+            /// The controller's side of the split has a leader.
             case led
             case leaderless
-            /// It was restored, and is its own only voter.
+            /// The controller was restored, and is the only voter on its side.
             case restored
-            /// It has another cluster secret, or runs a version before 0.6.0.
+            /// The controller has another cluster secret, or runs a version before 0.6.0.
             case unknown
         }
 

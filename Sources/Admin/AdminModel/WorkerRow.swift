@@ -3,19 +3,19 @@ import Support
 /// An enrolled worker, or another client that has a session; a row of `/v1/workers`.
 package struct WorkerRow: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable {
-        /// It has a link to some server.
+        /// The worker has a link to at least one server.
         case online
         case offline
     }
 
     package enum LinkEnd: String, Codable, Sendable {
-        /// Its packets stopped coming, as when a line or the power fails.
+        /// The worker's packets stopped coming, as when a line or the power fails.
         case silent
         /// One end closed or reset it, as when the client stops.
         case closed
     }
 
-    /// Its session on one server.
+    /// The worker's session on one server.
     package struct Link: Codable, Sendable, Equatable {
         package var server: String
         /// False while the session waits for a new link.
@@ -50,7 +50,7 @@ package struct WorkerRow: Codable, Sendable, Equatable {
     package var bytesOut: Int
     package var links: [Link]
     package var node: ClientRow.Node?
-    /// Its address in the node network; left out if it has none.
+    /// The worker's address in the node network; left out if it has none.
     package var nodeAddress: String?
     /// The version of its package; left out if that says no more than `version`.
     package var build: String?

@@ -27,7 +27,7 @@ struct CallerSocket: Sendable {
     }
 
     private func withDescriptor<Value: Sendable>(_ body: @escaping @Sendable (CInt) -> Value?) async throws -> Value {
-        // It fails if the caller has gone.
+        // Fails if the caller has disconnected.
         let result = try? await self.channel.eventLoop.submit { [channel] in
             try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { body($0) } ?? nil
         }.get()

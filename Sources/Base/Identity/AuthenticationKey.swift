@@ -42,7 +42,7 @@ package struct AuthenticationKey: Sendable, Equatable {
             inputKeyMaterial: material, info: Array(purpose.label.utf8), outputByteCount: Self.length)
     }
 
-    /// It has this many bytes.
+    /// In bytes.
     package static let length = 32
 
     /// A key that `reveal` returned.
@@ -73,7 +73,7 @@ package struct AuthenticationKey: Sendable, Equatable {
 
 /// A secret known only to the two ends of a session. A new link must prove it to resume the session.
 package struct SessionSecret: Sendable {
-    /// It has this many bytes.
+    /// In bytes.
     package static let length = 32
 
     let key: SymmetricKey

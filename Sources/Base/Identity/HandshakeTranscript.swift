@@ -12,7 +12,7 @@ package enum HandshakeSide: Sendable, Equatable, CaseIterable {
 ///
 /// Deliberately not `Equatable`: only ``HandshakeTranscript`` compares proofs, in constant time.
 package struct HandshakeProof: Sendable {
-    /// It has this many bytes.
+    /// In bytes.
     package static let length = 32
     package let bytes: [UInt8]
 

@@ -109,7 +109,7 @@ package enum TokenError: Error, Equatable, CustomStringConvertible {
     case empty
     case tooLong
     case spaceOrControlCharacter
-    /// It has the prefix of a generated token but not its form, usually because it was truncated when copied.
+    /// The text has the prefix of a generated token but not its form, usually because it was truncated when copied.
     case damaged
     case weak
 

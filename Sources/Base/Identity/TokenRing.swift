@@ -8,7 +8,7 @@ package struct TokenRing: Sendable {
         package let token: Token
         /// The names of the clients that may use it. `nil` makes it shared: its holder can use any client name.
         package let clients: [NamePattern]?
-        /// Its name in the configuration, for display.
+        /// The token's name in the configuration, for display.
         package let label: String?
 
         package init(_ token: Token, clients: [NamePattern]? = nil, label: String? = nil) {
@@ -98,7 +98,7 @@ package struct VerifiedToken: Sendable {
     fileprivate let holder: TokenHolder
 
     package var id: String { holder.key.tokenID }
-    /// Its name in the configuration, if any.
+    /// The token's name in the configuration, if any.
     package var label: String? { holder.label }
     /// Whether it is bound to no client names.
     package var isShared: Bool { holder.isShared }

@@ -6,7 +6,7 @@ package enum Version {
     package static let current = "0.7.0"
 
     /// The version of the installed package, which between releases also names the commit; nil if this program is not installed.
-    /// It is read at its first use, and a daemon uses it when it starts, before an upgrade can replace the file.
+    /// The file is read once, on first use. A daemon does that at startup, before an upgrade can replace the file.
     package static let build: String? = {
         var path = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let length: Int = readlink("/proc/self/exe", &path, path.count)

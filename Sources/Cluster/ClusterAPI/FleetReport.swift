@@ -33,7 +33,7 @@ package struct WorkerLink: Equatable, Sendable {
     package var streams: UInt32
     /// The unit is microseconds. It is 0 until it is measured.
     package var roundTrip: UInt32
-    /// Its link has timed out, as opposed to being closed or reset.
+    /// Whether the link timed out, as opposed to being closed or reset.
     package var hasTimedOut: Bool = false
     package var details = Details()
 

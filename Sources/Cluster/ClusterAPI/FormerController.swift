@@ -2,16 +2,16 @@ import NIOCore
 import TunnelWire
 
 /// The record of a controller that the cluster no longer expects. Gossip and `cluster.peers` would otherwise go on listing it.
-/// It is deleted when a controller of that name becomes a voter.
+/// The record is deleted when a controller of that name becomes a voter.
 package struct FormerController: Equatable, Sendable {
     package enum Fate: Equatable, Sendable {
-        /// It was declared gone. If it returns, it is a learner.
+        /// The controller was declared gone. If it returns, it is a learner.
         case gone
-        /// It was removed with this voter id. If it returns with that, it stops serving.
+        /// The controller was removed with this voter id. If it returns with the same id, it stops serving.
         case removed(voter: WireID)
         /// A restore has left it behind. It may only be cut off.
         case lost
-        /// It ran without a leader during a restore, and the operator has agreed that it follows.
+        /// The controller ran without a leader during a restore, and the operator has agreed that it follows.
         case survived(installation: WireID)
     }
 
@@ -20,7 +20,7 @@ package struct FormerController: Equatable, Sendable {
     package var fate: Fate
     /// Where its peers have dialled it, the latest first.
     package var addresses: [PeerAddress]
-    /// Its voter id when a restore left it behind, by which a later removal names it.
+    /// The controller's voter id when a restore left it behind. A later removal refers to this id.
     package var voter: WireID?
 
     package init(_ fate: Fate, addresses: [PeerAddress]) {

@@ -11,7 +11,7 @@ package struct MemberView: Equatable, Sendable {
     package var incarnation: Incarnation
     /// Where peers dial it.
     package var addresses: [PeerAddress]
-    /// Its voter id; nil while unknown.
+    /// The member's voter id; nil while unknown.
     package var id: WireID?
 
     package init(name: ServerName, state: State, incarnation: Incarnation, addresses: [PeerAddress], id: WireID?) {

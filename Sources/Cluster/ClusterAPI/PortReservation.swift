@@ -27,7 +27,7 @@ package struct ReservationRecord: Equatable, Sendable {
     /// The maximum number of entries: those of a full registration, and as many tombstones.
     package static let limit = 512
 
-    /// These are sorted by port.
+    /// Sorted by port.
     package var ports: [PortReservation]
 
     package init(ports: [PortReservation]) { self.ports = ports }

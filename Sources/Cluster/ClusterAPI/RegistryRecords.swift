@@ -89,7 +89,7 @@ package enum RegistryRecord: Equatable, Sendable {
 package struct ClientRecord: Equatable, Sendable {
     package var installation: WireID
     package var instance: WireID
-    /// Its source address, for display.
+    /// The client's source address, for display.
     package var address: String
     /// When its session began, in milliseconds since 1970 by the owner's clock. For display, and to tell which of two sessions is
     /// older.

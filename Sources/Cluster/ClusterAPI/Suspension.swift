@@ -1,6 +1,6 @@
 /// Why a server neither leads nor votes.
 package enum Suspension: Equatable, Sendable, CustomStringConvertible {
-    /// It was just restored, and gives the controllers that may still run the time to dial it.
+    /// The server was just restored, and waits so that any controllers that still run can dial it.
     case listening
     /// Another part of its cluster runs. The text is for the operator.
     case split(String)

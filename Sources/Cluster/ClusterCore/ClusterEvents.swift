@@ -14,7 +14,7 @@ package enum LinkEnding: Equatable, Sendable {
 /// An authenticated peer on a control link.
 package struct PeerIdentity: Equatable, Sendable {
     package var name: ServerName
-    /// Its installation id, for information only: as a voter it is identified by the id in its member record.
+    /// The peer's installation id, for information only. Its voter id is the one in its member record.
     package var id: WireID
     /// The id of its process.
     package var instance: WireID

@@ -96,7 +96,7 @@ package struct ClusterNode: Sendable {
         self.runsRaft && !self.hasLeft && self.suspension == nil ? self.election.deadline : nil
     }
 
-    /// These are sorted by name, and include this server.
+    /// Sorted by name, and including this server.
     package var members: [MemberView] { self.membership.members }
 
     /// The assigned ports that this server knows to be committed.

@@ -27,7 +27,7 @@ final class EtcdClient: Sendable {
         self.timeout = TimeAmount(timeout)
     }
 
-    // It fails only if it has been shut down before.
+    // Fails only if the HTTP client is already shut down.
     func shutdown() async { try? await self.http.shutdown() }
 
     /// Authenticates when etcd asks for it: at first, and whenever the token has expired or a member has forgotten it.

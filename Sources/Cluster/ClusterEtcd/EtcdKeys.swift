@@ -56,7 +56,7 @@ struct HeadValue: Equatable, Sendable {
     private static let incomplete = UInt32.max
 
     var ballot: Ballot
-    /// This lacks the ports and records, which have keys of their own.
+    /// The state without the ports and records, which have keys of their own.
     var state: AssignmentState
     /// How many other keys belong to the state, so that a deleted or damaged one is noticed. Nil while they are being replaced.
     var keyCount: Int?

@@ -12,7 +12,7 @@ struct EtcdMirror: Sendable {
     private(set) var leaderLease: Int64?
     private var leader: ServerName?
     private var head: HeadValue?
-    /// This holds only the ports and records.
+    /// Only the ports and records of the state.
     private(set) var entries = AssignmentState()
 
     init(_ keys: [KeyChange], revision: Int64) {

@@ -46,7 +46,7 @@ struct EtcdSession: Sendable {
         var id: Int64
         var until: Instant
         var grantedAt: UInt64
-        /// It only remains to be revoked.
+        /// Whether the lease is no longer wanted, and only has to be revoked.
         var isGivenUp = false
     }
 

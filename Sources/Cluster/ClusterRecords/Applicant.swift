@@ -2,11 +2,11 @@ import Addresses
 
 /// What a joining machine says about itself. It can only cause a refusal, so it need not be trusted.
 package struct Applicant: Equatable, Sendable {
-    /// Its InternalIP, if it is set up as an ordinary Node.
+    /// The machine's InternalIP, if it is set up as an ordinary Node.
     package var nodeIP: IPAddress?
-    /// It asks again after a temporary refusal.
+    /// Whether the machine retries after a temporary refusal.
     package var waits: Bool
-    /// It sets itself up for the place in the answer. Versions before 0.5.0 go by the invitation alone.
+    /// Whether the machine configures itself from the `WorkerPlace` in the answer. Versions before 0.5.0 use only the invitation.
     package var readsPlace: Bool
 
     package init(nodeIP: IPAddress? = nil, waits: Bool = false, readsPlace: Bool = true) {

@@ -174,7 +174,7 @@ package struct InvitationRecord: Equatable, Sendable {
     package var terms: InvitationTerms
     package var key: AuthenticationKey
     package var usesLeft: UInt32
-    /// It may take a name that is enrolled, or is a voter's.
+    /// Whether the joining machine may take over the name of an enrolled machine or a voter.
     package var replaces: Bool
     /// Nil for a worker's invitation, and for one of version 0.2.0.
     package var issuer: Issuer?

@@ -99,7 +99,7 @@ extension RecordTransaction {
     /// Deletes the records of the first of these released addresses, and returns how many it has dealt with.
     package mutating func forgetAddresses(_ released: ArraySlice<(AddressHolder, NodeAddressRecord)>) -> Int {
         let batch = released.prefix(self.room / 2)
-        // Its worker may have returned since.
+        // Skip a record that has changed since: its worker may have returned.
         for (holder, record) in batch where NodeAddressRecord(self.read(holder.key)) == record {
             self.write(holder.key, nil)
             self.write(Self.key(of: record.address), nil)

@@ -31,7 +31,7 @@ extension RecordTransaction {
     /// Imports as many of the first workers as fit into the transaction, and returns their results.
     package mutating func importWorkers(_ workers: ArraySlice<ImportedWorker>) throws(EnrolmentError) -> [ImportedWorker.Result] {
         var results: [ImportedWorker.Result] = []
-        // It takes a pass over all workers, which most transactions do not need.
+        // Built on demand, because that takes a pass over all workers, which most transactions do not need.
         var holders: PlaceHolders?
         for worker in workers {
             guard self.room >= (worker.address == nil ? 1 : 3) else { break }

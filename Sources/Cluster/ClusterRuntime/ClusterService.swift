@@ -105,7 +105,7 @@ package final class ClusterService: ClusterEngine {
     }
 
     package func view() async -> ClusterView {
-        // It fails only after the event loop has ended.
+        // `submit` fails only after the event loop has ended.
         (try? await self.eventLoop.submit { self.runtime.value.view }.get()) ?? ClusterView()
     }
 

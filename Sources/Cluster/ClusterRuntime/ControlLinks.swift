@@ -16,7 +16,7 @@ final class ControlLinks: ControlHost, PeerLinkOwner {
         /// Where it was dialled; nil for an accepted one.
         var address: PeerAddress?
         var credential: PeerCredential
-        /// It was dialled with an earlier credential, and is kept only until a new link is up.
+        /// Whether the link was dialled with an earlier credential. Such a link is kept only until a new one is up.
         var isOutdated = false
     }
 

@@ -8,7 +8,7 @@ import TunnelWire
 /// The STRING of `gotunnelctl join`: where the servers are, and a secret with which they and the joining machine authenticate
 /// each other.
 ///
-/// Its text is `gtj1_` and unpadded base64url of the fields, followed by four bytes of their SHA-256.
+/// The string is `gtj1_` and unpadded base64url of the fields, followed by four bytes of their SHA-256.
 package struct Invitation: Sendable {
     package var terms: InvitationTerms
     package var key: AuthenticationKey
@@ -22,7 +22,7 @@ package struct Invitation: Sendable {
     package var hasNodeNetwork = false
     package var lacksEgress = false
     package var place = WorkerPlace()
-    /// These are tried in order.
+    /// The servers' addresses, in the order in which they are tried.
     package var addresses: [PeerAddress]
 
     package static let addressLimit = 8

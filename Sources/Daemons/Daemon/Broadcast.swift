@@ -2,8 +2,8 @@ import Synchronization
 
 /// Tells subscribers of a component's changes, so that it need not know those that are made after it.
 ///
-/// It is not an `AsyncSequence`, because a sender relies on the change being in effect when `send` returns: a revoked token must
-/// be gone from the listener before the sessions that it has admitted are ended.
+/// `Broadcast` is not an `AsyncSequence`, because a sender relies on the change being in effect when `send` returns: a revoked
+/// token must be gone from the listener before the sessions that it has admitted are ended.
 package final class Broadcast<Change: Sendable>: Sendable {
     package struct Subscription: Sendable {
         fileprivate let number: Int

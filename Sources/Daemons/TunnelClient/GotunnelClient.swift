@@ -166,7 +166,7 @@ package final class GotunnelClient: Service {
         self.draining.store(true, ordering: .relaxed)
         checks.cancel()
         if refusal == nil { await self.drain() }
-        // It fails only after the event loop has ended, which leaves nothing to stop.
+        // `onLoop` fails only after the event loop has ended, which leaves nothing to stop.
         try? await self.onLoop { $0.stop() }
         await Task.pause(for: .milliseconds(50))
         // Remove the rules only after the RSTs are sent, because the rules route them.
@@ -252,7 +252,7 @@ package final class GotunnelClient: Service {
 
     /// Stops accepting streams and gives open ones a few seconds to finish.
     package func drain() async {
-        // It fails only after the event loop has ended, which leaves nothing to stop.
+        // `onLoop` fails only after the event loop has ended, which leaves nothing to stop.
         try? await self.onLoop { $0.drain(deadline: Self.drainTime) }
         let end = ContinuousClock.now + Self.drainTime
         while ContinuousClock.now < end {

@@ -220,7 +220,7 @@ final class ServerLoop {
 
     func freeze() -> FrozenLoop {
         var frozen = FrozenLoop()
-        // These first: a connection that is not a stream yet withdraws its OPEN from the sessions.
+        // Freeze routes and egress before the sessions: a connection that is not a stream yet withdraws its OPEN from them.
         frozen.openings = self.routes.freeze()
         frozen.splices = self.egress.freeze()
         self.sessions.freeze(into: &frozen)

@@ -12,7 +12,7 @@ package struct InterceptPlan: Sendable, Equatable {
 
     /// The apiserver's addresses; nil until a server has announced them.
     package var announced: [HostPort]?
-    /// Those of `announced` for which no other apiserver may stand in.
+    /// The addresses in `announced` for which no other apiserver may stand in.
     package var pinned: Set<HostPort> = []
     /// The addresses at which the client dials its servers.
     package var links: [HostPort] = []

@@ -15,7 +15,7 @@ package struct Interface: Sendable {
     package let name: String
     package let index: UInt32
     package let mtu: Int
-    /// Its driver, such as `vxlan`; empty for hardware.
+    /// The link type, such as `vxlan`; empty for hardware.
     package let kind: String
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?

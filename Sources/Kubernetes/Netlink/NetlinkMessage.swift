@@ -26,7 +26,7 @@ package struct NetlinkMessage {
 }
 
 package struct NetlinkAttribute: Equatable, Sendable {
-    /// These include the header and the padding.
+    /// The encoded attribute, including its header and padding.
     package let bytes: [UInt8]
 
     package init(_ type: Int, _ payload: [UInt8]) {

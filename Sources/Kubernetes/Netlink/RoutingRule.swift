@@ -24,9 +24,9 @@ package struct RoutingRule: Hashable, Sendable {
     package var transport: Statement.Transport?
     package var sourcePorts: ClosedRange<Int>?
     package var destinationPorts: ClosedRange<Int>?
-    /// It matches the packets that this machine has made itself: `iif lo`.
+    /// Whether the rule matches only locally generated packets: `iif lo`.
     package var isForOwnPackets: Bool = false
-    /// It matches whatever its selectors do not.
+    /// Whether the rule matches the packets that its selectors do not: `not`.
     package var isInverted: Bool = false
     /// Whether it has the protocol `kernel`, which new rules get for the same reason as a `Route`.
     package var isProtected = true

@@ -41,7 +41,7 @@ package struct Ruleset: Sendable, Equatable {
 
     package struct NamedSet: Equatable, Sendable {
         package enum Elements: Equatable, Sendable {
-            /// They may overlap.
+            /// The ranges may overlap.
             case ranges([CIDR])
             /// Addresses with ports.
             case endpoints([HostPort])

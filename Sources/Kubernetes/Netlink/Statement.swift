@@ -38,16 +38,16 @@ package enum Statement: Equatable, Sendable {
     case notEstablished
     /// An earlier packet of its connection has passed all hooks, so NAT is decided.
     case confirmed
-    /// Its connection has had no reply yet.
+    /// The packet's connection has had no reply yet.
     case unanswered
     /// Packets in the other direction of its connection are sent to an address in the set.
     case answeredAt(Ruleset.NamedSet, isReply: Bool)
     case untracked
     /// The packet travels from the initiator of a connection whose destination was rewritten.
     case destinationNAT
-    /// It travels in either direction of such a connection.
+    /// The packet travels in either direction of a connection whose destination was rewritten.
     case rewrittenConnection
-    /// Its connection has kept its destination. A packet without a connection does not match; see `withoutDNAT`.
+    /// The packet's connection has had no DNAT. A packet without a conntrack entry does not match; see `withoutDNAT`.
     case noDestinationNAT
     /// A TCP packet that cannot open a connection.
     case tcpAcknowledgement

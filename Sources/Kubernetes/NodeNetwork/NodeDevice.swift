@@ -191,7 +191,7 @@ package final class NodeDevice: Sendable {
         let input = NodeInput(
             assignment: assignment, side: before.side, intercept: self.intercept, ownPorts: self.settings.allowedPorts,
             podRanges: before.podRanges, fallback: before.isUpgrading ? .suspended : before.fallback)
-        // It throws only when the task is cancelled.
+        // `runIfActive` throws only when the task is cancelled.
         guard let result = try? await NIOThreadPool.singleton.runIfActive({ self.enforce(input) }) else { return }
         var outcome: Result<NodeReconciler.Applied, KernelError> = result.outcome
         if let opened = result.opened, let failure = await self.attach(opened, to: before.consumers) {

@@ -49,7 +49,7 @@ struct GotunnelCtl: AsyncParsableCommand {
             CommandGroup(name: "Manual setup", subcommands: [TokenCommand.self, PKI.self, Config.self]),
         ])
 
-    /// It follows the list of subcommands, where the argument parser has no place for text.
+    /// Printed after the list of subcommands, where the argument parser has no place for text.
     static let helpFooter: String = """
 
         Commands that talk to a running process use its admin socket: --socket PATH,

@@ -24,7 +24,7 @@ enum UnknownSubcommand {
         return nil
     }
 
-    /// These are the words of kubectl, kubeadm, tailscale and etcdctl.
+    /// Advice for a subcommand that comes from kubectl, kubeadm, tailscale or etcdctl.
     private static func counterpart(of word: String) -> String? {
         switch word {
         case "get", "ls", "node", "machines": "gotunnelctl nodes lists every machine"

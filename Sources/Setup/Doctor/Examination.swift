@@ -213,7 +213,7 @@ package struct Examination: Sendable {
         return HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: clientLimit, stateDirectory: stateDirectory)
     }
 
-    /// These come last, because they only make a link slower.
+    /// The findings about tuning. They are reported last, because such problems only make a link slower.
     private func tuning(_ daemon: DaemonFacts, _ congestionControl: String, _ stateDirectory: String) -> [Finding] {
         let process = daemon.status?.process
         let host = HostProbe.host(pid: process?.pid, stateDirectory: stateDirectory)

@@ -20,7 +20,7 @@ package struct Finding: Sendable, Equatable, Codable {
     package let message: String
     /// Nil if there is nothing to do, or if the message is another component's and includes the remedy.
     package let remedy: String?
-    /// It is not part of the report.
+    /// The probe behind the finding, which `Tracer` can repeat. Not part of the report.
     var lead: Lead?
 
     private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy }
@@ -56,7 +56,7 @@ extension Finding {
 extension [Finding] {
     var hasFault: Bool { self.contains { $0.status == .fault } }
 
-    /// These findings, or `finding` if there are none.
+    /// Returns the findings, or `finding` alone if there are none.
     func orIfEmpty(_ finding: Finding) -> [Finding] { self.isEmpty ? [finding] : self }
 
     /// The most severe findings of one check, and a line that counts the rest.

@@ -28,7 +28,7 @@ extension Distribution {
         }
     }
 
-    /// It exists once the machine is a Node.
+    /// The file exists once the machine is a Node.
     var kubeletKubeconfig: String {
         switch self {
         case .k3s, .rke2: "/var/lib/rancher/\(self)/agent/kubelet.kubeconfig"

@@ -25,7 +25,7 @@ package struct BackupDirectory {
     /// The path for this backup.
     package var file: String { "\(self.path)/\(self.name)" }
 
-    /// It creates no parent, because a missing one is more likely a typing error or a volume that is not mounted.
+    /// Creates no parent directory, because a missing one more likely means a typing error or a volume that is not mounted.
     package func create() throws(SetupError) {
         guard !Self.exists(self.path + "/"), mkdir(self.path, 0o700) != 0 else { return }
         let code: Int32 = errno

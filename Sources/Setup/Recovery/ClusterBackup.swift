@@ -138,7 +138,7 @@ package struct ClusterBackup: Codable, Sendable {
         return "is not from gotunnelctl backup; \(remedy)"
     }
 
-    /// Its files may have keys and formats that this version does not know. A patch release adds none.
+    /// A backup from a newer version may have keys and formats that this one does not know. A patch release adds none.
     private static func isNewer(_ version: String) -> Bool {
         func series(_ text: String) -> [Int] { text.split(separator: ".").prefix(2).map { Int($0) ?? .max } }
         return series(Version.current).lexicographicallyPrecedes(series(version))

@@ -7,7 +7,7 @@ import Settings
 /// Reads a controller's files for a backup. It takes whole directories and lists only what to leave out, so a file that a later
 /// version adds is in the backup without a change here.
 struct FileCollector {
-    /// It ends a loop of symbolic links.
+    /// Stops the recursion in a loop of symbolic links.
     private static let depthLimit: Int = 8
     /// In bytes. Base64 makes the backup a third larger.
     private static let sizeLimit: Int = ClusterBackup.sizeLimit / 2

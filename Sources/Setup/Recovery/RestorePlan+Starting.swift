@@ -85,7 +85,7 @@ extension RestorePlan {
         let deadline: ContinuousClock.Instant = .now + Self.peerTimeout
         var absent: [String] = []
         for name in returning {
-            // It is refused until the server has caught up.
+            // Adding the voter is refused until the server has caught up.
             while (try? await admin.administer(.add(voter: name))) == nil {
                 guard .now < deadline else {
                     // What the operator has agreed to tonight must not hold when it turns up with later changes.

@@ -15,7 +15,7 @@ import TunnelWire
 /// The first half of `gotunnelctl restore`: puts the files and the state in place while the server is stopped. Planning only
 /// reads. `cluster.state` is written last, so an interrupted run leaves a machine that is still without a cluster.
 package struct RestorePlan: Sendable {
-    /// It has the name and the files of the controller that this machine becomes.
+    /// The backup with the name and the files of the controller that this machine becomes.
     package let backup: ClusterBackup
     /// Nothing of the file is needed, because this controller's own state is at least as recent.
     package let usesOwnState: Bool

@@ -68,7 +68,7 @@ package struct UndoPlan: Sendable {
     /// What to run on another controller, so that this one has a vote in its cluster; nil if it still has that.
     package var wayBack: String? {
         switch self.journal.start {
-        // It has no name, because a copy has had that of the controller that stays.
+        // The command names no controller, because a restored copy had the name of the controller that stays.
         case .nothing: "gotunnelctl invite --controller --replace"
         case .configuration: "gotunnelctl cluster add \(self.name)"
         case .state: nil
@@ -101,7 +101,7 @@ package struct UndoPlan: Sendable {
         }
         steps += self.leavesController ? self.stateSteps : try cleanup + self.fileSteps()
         if self.leavesController { steps += [.enable([machine.unit(of: .server)]), .start(machine.unit(of: .server))] }
-        // This comes last, so that an interrupted run can be repeated.
+        // The journal is removed last, so that an interrupted run can be repeated.
         return steps + [.remove(machine.restoreJournal)]
     }
 
@@ -110,7 +110,7 @@ package struct UndoPlan: Sendable {
         let path: String = "\(self.journal.stateDirectory)/cluster.state"
         let marker: Step = .remove(RestoreMarker(in: self.journal.stateDirectory).path)
         guard self.journal.start == .state else { return [marker, .remove(path)] }
-        // Its voter id has cast no vote since, so the old state is as good as that of a server that was switched off.
+        // The old voter id has cast no vote since, so the old state is as good as that of a server that was switched off.
         let returns: [Step] = Self.savedFiles(in: self.journal.stateDirectory).map { path in
             .task("put \(path).saved back") { try ControllerFiles.move("\(path).saved", to: path) }
         }

@@ -19,7 +19,7 @@ final class OpenSSLContext: @unchecked Sendable {
         ErrorQueue.clear()
         defer { ErrorQueue.clear() }
         self.isServer = if case .server = role { true } else { false }
-        // This applies the `system_default` section of openssl.cnf.
+        // `SSL_CTX_new` applies the `system_default` section of openssl.cnf.
         guard let pointer = SSL_CTX_new(self.isServer ? TLS_server_method() : TLS_client_method()) else {
             throw ErrorQueue.failure(to: "create a context with the settings of openssl.cnf")
         }

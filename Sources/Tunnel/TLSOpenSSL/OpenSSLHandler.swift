@@ -172,7 +172,7 @@ final class OpenSSLHandler: ChannelDuplexHandler, TLSHandler {
         }
     }
 
-    /// It is too late for an alert, so later handlers get the chance to tell the client.
+    /// Fails the handshake when it is too late for a TLS alert, so that later handlers get the chance to tell the client.
     private func reject(_ context: ChannelHandlerContext, _ error: TLSError) {
         self.state = .rejected
         context.fireErrorCaught(error)

@@ -37,7 +37,7 @@ package struct FrontAuthorities: Equatable, Sendable {
         let named = Self.certificates(in: environment["SSL_CERT_FILE"] ?? "") + Self.inDirectories(environment)
         guard !named.isEmpty else { return nil }
         var seen: Set<NIOSSLCertificate> = Set(Self.systemBundles.flatMap(Self.certificates(in:)))
-        // These were parsed a moment ago, so they can be encoded again.
+        // The certificates were parsed a moment ago, so they can be encoded again.
         let blocks: [String] = named.filter { seen.insert($0).inserted }.compactMap { try? $0.toDERBytes() }.map { bytes in
             let body = Data(bytes).base64EncodedString(options: [.lineLength64Characters, .endLineWithLineFeed])
             return "-----BEGIN CERTIFICATE-----\n\(body)\n-----END CERTIFICATE-----\n"

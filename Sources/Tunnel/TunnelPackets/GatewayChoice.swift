@@ -5,7 +5,7 @@ import Support
 /// That controller masquerades, so a change ends every open connection. A worker therefore keeps its gateway through a pause or an
 /// upgrade, and does not go back to one that has returned.
 package struct GatewayChoice: Sendable {
-    /// This is also how long a session waits for its server by default.
+    /// The same as a session's default timeout for its server.
     static let failoverTimeout: Duration = .seconds(5)
 
     package private(set) var current: String?

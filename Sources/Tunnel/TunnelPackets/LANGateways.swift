@@ -3,7 +3,7 @@ import TunnelWire
 
 /// A worker's way to the hosts of `lan_hosts`. Bound to the event loop.
 package final class LANGateways {
-    /// These leave out the Nodes.
+    /// The hosts' address ranges, excluding the Nodes.
     package var ranges: [NodeNetworkInfo.Range] = []
     /// The sessions whose servers forward to the hosts.
     package var links: [(server: String, link: any PacketLink)] = []

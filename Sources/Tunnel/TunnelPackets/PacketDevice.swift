@@ -11,8 +11,8 @@ import TunnelWire
 /// One event loop reads at a time, which keeps the packets in order, and that task moves to the loop that they are for. A queue for
 /// each loop would not spare packets the hop between loops, and a persistent device cannot get more queues without being deleted.
 ///
-/// It reads whatever the state of the links. Holding back would only move the backlog into the kernel's FIFO, where one
-/// destination or flow delays all others; the sessions' queues are fair.
+/// The device is read regardless of the state of the links. Holding back would only move the backlog into the kernel's FIFO,
+/// where one destination or flow delays all others; the sessions' queues are fair.
 package final class PacketDevice: PacketSink, Sendable {
     /// Takes a batch on its event loop. Returns the index of another consumer if that should rather have got it.
     package typealias Consumer = (eventLoop: any EventLoop, handler: @Sendable ([Packet]) -> Int?)

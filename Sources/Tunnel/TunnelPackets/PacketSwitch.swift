@@ -61,7 +61,7 @@ package final class PacketSwitch {
             if common == nil {
                 common = loop
             } else if common != loop {
-                // They are for several loops, so this one may as well go on reading.
+                // The packets are for several loops, so this one may as well go on reading.
                 common = self.index
             }
         }

@@ -20,7 +20,7 @@ package final class WorkerSwitch {
     /// How a direct link is to be used. The switch departs from that only for as long as a link does not answer.
     package enum DirectRoute {
         case chosen(any PacketLink)
-        /// It is used only while no server answers.
+        /// The link is used only while no server answers.
         case fallback(any PacketLink)
     }
 

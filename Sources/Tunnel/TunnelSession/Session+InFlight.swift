@@ -5,7 +5,7 @@ package enum LinkLoad: Sendable {
     case open
     /// The session holds data back, although the socket may have room.
     case full
-    /// Likewise, at a limit so low that the socket never becomes unwritable.
+    /// Like `full`, but the limit is so low that the socket never becomes unwritable.
     case fullAndNarrow
 }
 

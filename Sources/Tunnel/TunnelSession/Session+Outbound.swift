@@ -70,7 +70,7 @@ extension Session {
         return nil
     }
 
-    /// These frames are frequent and usually written before the next is due, so they share one buffer.
+    /// ACK, PING and PONG are frequent and usually written before the next is due, so they share one buffer.
     private mutating func linkFrame(_ type: FrameType, _ value: UInt64) -> ByteBuffer {
         LinkFrames.write(type, value, into: &self.lastLinkFrame)
         return self.lastLinkFrame

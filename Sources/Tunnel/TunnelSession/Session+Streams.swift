@@ -154,7 +154,7 @@ extension Session {
     package mutating func markRelay(_ id: StreamID) {
         guard let slot = self.streams.slot(of: id) else { return }
         self.streams[slot].isRelay = true
-        // Its entry in `wantingRead` is skipped once `wantsRead` is cleared.
+        // The stream's entry in `wantingRead` can stay: it is skipped once `wantsRead` is cleared.
         if self.streams[slot].wantsRead { self.relaysWantingRead.append(id) }
     }
 

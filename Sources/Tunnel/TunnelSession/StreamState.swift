@@ -22,7 +22,7 @@ struct StreamState: Sendable {
     }
 
     var phase: Phase
-    /// It carries datagrams instead of bytes.
+    /// Whether the stream carries datagrams instead of bytes.
     var isFlow = false
     /// The size of its OPEN frame while that is queued; 0 once it was sent.
     var unsentOpen = 0
@@ -39,13 +39,13 @@ struct StreamState: Sendable {
     var isScheduled = false
     /// In the list of streams whose source may be read.
     var wantsRead = false
-    /// Its source is the other half of a relay in this process.
+    /// Whether the stream's source is the other half of a relay in this process.
     var isRelay = false
     /// In the list of streams that are owed credit.
     var isCreditDue = false
     /// The unused bytes of its turns.
     var deficit = 0
-    /// Its current turn is unfinished and continues at the next visit.
+    /// Whether the stream's round-robin turn is unfinished, and continues at the next visit.
     var isInTurn = false
 
     /// Whether there are bytes that may be sent now.

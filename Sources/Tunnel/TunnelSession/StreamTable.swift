@@ -2,8 +2,8 @@ import TunnelWire
 
 /// The streams of a session, each in a fixed slot for its lifetime.
 ///
-/// Their fields are read many times per frame. Reading a field of a `Dictionary` value copies the whole value and retains its
-/// references; reading one of an array element does not.
+/// A stream's fields are read many times per frame. Reading a field of a `Dictionary` value copies the whole value and retains
+/// its references; reading one of an array element does not.
 struct StreamTable: Sendable {
     struct Slot: Sendable {
         fileprivate var offset: Int

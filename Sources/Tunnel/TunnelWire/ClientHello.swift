@@ -2,7 +2,7 @@ import NIOCore
 
 /// The fields of a TLS ClientHello (RFC 8446, 4.1.2) that decide where a link is served.
 ///
-/// It validates nothing: what it cannot read has neither field, and the TLS library then rejects it.
+/// Nothing is validated here. A ClientHello that cannot be parsed yields neither field, and the TLS library then rejects it.
 package struct ClientHello: Equatable, Sendable {
     /// A decision needs no more than one record with its header.
     package static let maximumLength = 5 + 16_384
@@ -14,7 +14,7 @@ package struct ClientHello: Equatable, Sendable {
 
     /// SNI (RFC 6066).
     package var serverName: String?
-    /// It travels in ALPN (RFC 7301).
+    /// Carried in ALPN (RFC 7301).
     package var hint: LinkHint?
 
     package init(serverName: String? = nil, hint: LinkHint? = nil) {

@@ -10,7 +10,7 @@ package enum CloseCode: UInt16, Sendable, CaseIterable {
     case protocolViolation = 3
     /// No protocol version in common.
     case versionMismatch = 4
-    /// This is not the instance that the dialer asked for; its session may still live elsewhere.
+    /// The acceptor is not the instance that the dialer asked for. The dialer's session may still live elsewhere.
     case notMe = 5
     /// The right instance, but it does not know the session (any more).
     case unknownSession = 6

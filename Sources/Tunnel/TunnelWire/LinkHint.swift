@@ -1,6 +1,6 @@
 /// What a client's ClientHello tells the server before TLS starts, as an ALPN name that is offered and never selected.
 ///
-/// It is not authenticated, and only chooses where the handshake takes place.
+/// The hint is not authenticated, and only chooses where the handshake takes place.
 package struct LinkHint: Equatable, Sendable {
     /// Stands for a server of the cluster without disclosing its name or address.
     package struct Server: Hashable, Sendable {

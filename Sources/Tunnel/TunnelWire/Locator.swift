@@ -26,7 +26,7 @@ package struct Locator: Sendable, Hashable {
     package var port: UInt16
     /// What the worker says. The first is that of its main LAN.
     package let locals: [Local]
-    /// Likewise: the IPv6 addresses at which it listens.
+    /// The IPv6 addresses at which the worker says that it listens.
     package private(set) var ipv6: [IPv6Address]
     /// What a server says: the 4 or 16 bytes of the IP address at the worker's end of its link. Empty if it is unknown.
     package var observed: [UInt8] = []

@@ -51,7 +51,7 @@ package struct IPv6Address: Hashable, Sendable {
         self.high == Self.workersPrefix ? UInt32(exactly: self.low).map { NodeAddress($0) } : nil
     }
 
-    /// Its four 32-bit words, added up as for a checksum.
+    /// The sum of the address's four 32-bit words, as for a checksum.
     var sum: Int {
         // As one expression, this exceeds the limits of Swift 6.2's type checker.
         let upper: UInt64 = self.high >> 32 + self.high & 0xffff_ffff

@@ -95,7 +95,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     package private(set) var ranges: [Range]
     /// The addresses of the servers, and the InternalIPs of the untunnelled Nodes.
     package private(set) var hosts: [NodeAddress]
-    /// Those of `hosts` that are this server's machine.
+    /// The addresses in `hosts` that belong to this server's machine.
     package private(set) var own: [NodeAddress]
     package var details: Details?
 
@@ -126,7 +126,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         buffer.writePorts(details.ownPorts)
         buffer.writeRanges(details.podRanges)
         let hasLists: Bool = !details.podPorts.isEmpty || !details.usedRanges.isEmpty
-        // These take the room that the ranges leave: 8 bytes each, against 5.
+        // The announced entries take the room that the ranges leave. An entry has 8 bytes, and a range 5.
         let announced = details.announced.sorted { $0.key < $1.key }.prefix((Self.rangeLimit - self.ranges.count) * 5 / 8)
         buffer.writeInteger(
             UInt8(

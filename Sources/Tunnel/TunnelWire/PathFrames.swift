@@ -76,7 +76,7 @@ package struct Introduction: Sendable, Equatable {
     package var verdict: Verdict
     /// Nil while it is offline, and if it takes no part in direct links.
     package var locator: Locator?
-    /// They share a site, and should link before they have anything to send.
+    /// Whether the two workers share a site, and so should link before they have anything to send.
     package var isNeighbour: Bool
 
     package init(address: NodeAddress, name: String?, verdict: Verdict, locator: Locator? = nil, isNeighbour: Bool = false) {
@@ -118,7 +118,7 @@ package struct Introductions: WirePayload, Equatable {
         package let lookup: String
         package let name: String
         package let address: NodeAddress
-        /// It has a client, and can be introduced.
+        /// Whether the Node has a client, and so can be introduced.
         package let isWorker: Bool
         /// Nil if none of them has been busy, and from a server before version 0.6.0.
         package var legs: RemoteLegs?

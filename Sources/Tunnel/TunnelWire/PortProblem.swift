@@ -2,7 +2,7 @@
 ///
 /// The frame has no code for them, and released clients recognise them by these texts, so those are part of the protocol.
 package enum PortProblem: Sendable {
-    /// This is no refusal: it ends by itself when the cluster has a leader.
+    /// Not a refusal: the problem ends by itself when the cluster has a leader.
     case awaitsLeader
     /// The fixed port is another exposure's, or is reserved for one.
     case taken

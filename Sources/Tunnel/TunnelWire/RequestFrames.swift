@@ -13,7 +13,7 @@ package struct LinkRequest: WirePayload, Equatable {
         case leave = 3
         /// Between servers, authenticated by their own keys: asks for the rotated cluster secret.
         case getSecrets = 4
-        /// Likewise: the body is one step of a rotation.
+        /// Between servers, authenticated like `getSecrets`: the body is one step of a rotation.
         case putSecrets = 5
         /// Asks for the sessions that the link's name has in the cluster.
         case listSessions = 6

@@ -22,13 +22,13 @@ package struct RouteClaims: WirePayload, Equatable {
     package var isNode: Bool
     /// The client asks for the node network. In the registry: its server can deliver packets to it now.
     package var carriesPackets: Bool
-    /// Its device has an IPv6 address and routes.
+    /// Whether the client's device has an IPv6 address and routes.
     package var carriesIPv6: Bool = false
     /// Host names, IP addresses and ranges in CIDR notation.
     package private(set) var destinations: [String]
     /// Never in the registry.
     package var device: Device?
-    /// It is nil unless the client takes part in direct links. The fields from here on are only in the registry.
+    /// Nil unless the client takes part in direct links. The fields from here on are only in the registry.
     package var locator: Locator?
     /// The client's Node is reached without the tunnel.
     package var isOrdinaryNode: Bool = false
@@ -91,7 +91,7 @@ package struct NodeInfo: WirePayload, Equatable {
     package private(set) var podCIDRs: [String]
     /// The name of the cluster's distribution; empty for kubeadm, and from a version before 0.6.0.
     package private(set) var distribution: String
-    /// Those of `apiserver` that must lead to their own machine, or nowhere. There are none without a distribution.
+    /// The addresses in `apiserver` that must lead to their own machine, or nowhere. Empty without a distribution.
     package private(set) var pinned: [PeerAddress]
 
     package init(apiserver: [PeerAddress], podCIDRs: [String], distribution: String = "", pinned: [PeerAddress] = []) {

@@ -1,6 +1,6 @@
 /// A character that a web page or word processor puts in the place of YAML's punctuation, and that looks the same on the screen.
 package struct Lookalike {
-    /// It reads like "a no-break space (U+00A0)".
+    /// For messages, such as "a no-break space (U+00A0)".
     let name: String
     let hint: String
     private let isBlank: Bool

@@ -53,7 +53,7 @@ package struct SettingsChange: Sendable, Equatable {
 }
 
 extension KeyedSettings {
-    /// These settings, with the values of `running` where a change needs a restart.
+    /// Returns these settings, but with the values of `running` for the keys whose change needs a restart.
     package func keeping(_ running: Self) -> Self {
         var settings = SettingsChange.reload(running, self).settings
         // While a change of CA waits for a restart, new denials apply at once and none is lifted.

@@ -33,7 +33,7 @@ enum ShareableKeys {
         exposures.protocol exposures.allow_from exposures.idle_timeout exposures.proxy_protocol
         """)
 
-    /// These may hold a secret. So may the keys for files, where a secret is easily pasted in place of its path.
+    /// The keys whose values may be secret. Keys for files are among them, because a secret is easily pasted in place of a path.
     private static let names: Set<[String]> = Self.paths(
         """
         token token_file tokens_file tokens.token tokens.token_file admin.password admin.password_file

@@ -39,7 +39,7 @@ package struct EtcdSettings: Sendable, Equatable {
     package var ca: String?
     /// The certificate to authenticate with.
     package var certificate: String?
-    /// Its private key.
+    /// The private key of `certificate`.
     package var key: String?
     /// The key prefix; it ends with a slash.
     package var prefix: String

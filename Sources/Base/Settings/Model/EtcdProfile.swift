@@ -12,7 +12,7 @@ package struct EtcdProfile: Codable, Sendable, Equatable {
     package var endpoints: [String]
     package var prefix: String
     package var user: String?
-    /// Their contents.
+    /// The contents of the files, not their paths.
     package var files: [File: String] = [:]
 
     /// Reads the files that `settings` names.

@@ -102,7 +102,7 @@ extension ServiceSettings {
             name: apiserverName, targets: [.network(HostPort(unchecked: .address(.loopback), port: 6_443))])
         apiserver.health = HealthSettings(.https)
         apiserver.health.path = "/readyz"
-        // Its certificate does not name 127.0.0.1, and the check sends no credentials.
+        // The apiserver's certificate does not name 127.0.0.1, and the check sends no credentials.
         apiserver.health.insecure = true
         return apiserver
     }

@@ -23,7 +23,7 @@ package struct ConfigOutline: Sendable {
     /// There is one for each value, and one for each item of a list.
     package var lines: [String] { self.entries.map(\.shown) }
 
-    /// These are for a text that is not valid, where any value may be a secret under the wrong key.
+    /// The outline for an invalid configuration, in which any value may be a secret under the wrong key.
     package var linesWithoutValues: [String] { self.entries.map { "\($0.label): \(Self.withheld)" } }
 
     /// Nil if the text is not YAML.

@@ -91,7 +91,7 @@ package struct SortedDescriptors: Equatable, Sendable {
 extension ListenDescriptor.Kind {
     /// Asks libsystemd what a descriptor is. One that is not open is ``other``.
     package static func of(_ descriptor: CInt) -> Self {
-        // These calls return 1, 0, or an error such as EBADF.
+        // The `sd_is_*` functions return 1, 0, or an error such as EBADF.
         func isSocket(_ family: CInt, _ type: CInt, listening: CInt) -> Bool {
             sd_is_socket(descriptor, family, type, listening) > 0
         }

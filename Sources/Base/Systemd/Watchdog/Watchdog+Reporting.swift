@@ -30,11 +30,11 @@ extension Watchdog {
 
     /// Events to log for the operator.
     package enum Event: Sendable {
-        /// These sources are late; the keep-alive is withheld.
+        /// The named sources are late, so the keep-alive is withheld.
         case late([String])
         /// All have answered again.
         case recovered
-        /// These did not answer for a whole interval; systemd has been asked to kill the process.
+        /// The named sources did not answer for a whole interval; systemd has been asked to kill the process.
         case triggered([String])
         /// Notifying systemd failed. Reported once, until it succeeds again.
         case notifyFailed(any Error)

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Sends watchdog keep-alives to systemd while the process is healthy.
 ///
-/// It runs on a dedicated thread, so it still notices when the event loops or Swift's cooperative pool are stuck.
+/// The watchdog runs on a dedicated thread, so it still notices when the event loops or Swift's cooperative pool are stuck.
 package final class Watchdog: Sendable {
     private struct Asked: Sendable {
         let source: WatchdogSource

@@ -11,9 +11,9 @@ package struct WatchdogGate: Sendable {
     package enum Verdict: Equatable, Sendable {
         /// All have answered lately.
         case ping
-        /// These have not answered for half of the interval or longer; in the order of registration.
+        /// The `late` sources have not answered for at least half of the interval. In order of registration.
         case withhold(late: [String])
-        /// These have not answered for the whole interval; in the order of registration.
+        /// The `stuck` sources have not answered for the whole interval. In order of registration.
         case trigger(stuck: [String])
     }
 

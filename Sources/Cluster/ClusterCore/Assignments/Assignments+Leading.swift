@@ -133,7 +133,7 @@ extension Assignments {
     ) -> [AssignmentsAction] {
         guard let leading = self.leading, leading.term == context.term else { return [] }
         if ballot < self.ballot { return self.help(name, holding: ballot, now) }
-        // It has the write but has not acknowledged it: the acknowledgement may have been lost.
+        // The server has the write, but its acknowledgement has not arrived and may have been lost.
         guard case .writing(let write) = leading.phase, let voter = self.state.voters.voter(named: name),
             leading.stored[voter].map({ $0 < write.ballot }) ?? true
         else { return [] }

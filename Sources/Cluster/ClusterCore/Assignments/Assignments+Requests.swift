@@ -137,7 +137,8 @@ extension Assignments {
             }
             if let known = voters.voter(named: name) {
                 if known.id == id { return self.tell(.done, &waiter, confirmed, context, &work) }
-                // It lost its disk: remove its old voter id first. The request stays queued, and the next write adds the new id.
+                // The server lost its disk, so its old voter id is removed first. The request stays queued, and the next write
+                // adds the new id.
                 work.add(.voters(VoterSet(epoch: voters.epoch + 1, voters: voters.voters.filter { $0 != known })))
                 return false
             }
@@ -225,7 +226,7 @@ struct Batch {
     /// The history takes the last place of a write.
     static let limit: Int = AssignmentsMessage.changeLimit - 1
 
-    /// This includes the changes so far.
+    /// The state with the changes so far applied.
     private(set) var state: AssignmentState
     let ballot: Ballot
     private(set) var changes: [AssignmentChange] = []

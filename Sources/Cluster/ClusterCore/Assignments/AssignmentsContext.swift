@@ -9,7 +9,7 @@ package struct AssignmentsContext: Sendable {
     package var nextRound: UInt64
     /// Every server that may listen on mapped ports, this one included, with its voter id where that is known.
     package var servers: [ServerName: WireID?]
-    /// Those of them that this server can reach, itself included; nil: all.
+    /// The subset of `servers` that this server can reach, itself included; nil means all.
     package var reachable: Set<ServerName>?
     /// The fixed ports that clients claim or have reserved, with reference counts.
     package var claimed: [UInt16: Int]

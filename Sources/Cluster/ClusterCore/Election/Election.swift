@@ -104,7 +104,7 @@ package struct Election: Sendable {
         switch self.role {
         case .leading(let rounds): return self.lead(rounds, electorate, now, &rng)
         case .candidate(let grants, _) where !grants.contains(where: { $0.voter == self.own }):
-            // Its own vote is not on disk yet. A new term would need another write, and a slow disk would never catch up.
+            // This server's vote is not on disk yet. A new term would need another write, and a slow disk would never catch up.
             self.timerAt = now + randomSpan(self.configuration.voteTimeout..<self.configuration.voteTimeout * 2, using: &rng)
             return []
         case .follower, .prevoting, .candidate: return self.prevote(electorate, now, &rng)

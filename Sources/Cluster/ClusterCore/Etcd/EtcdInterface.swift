@@ -105,7 +105,7 @@ package struct EtcdGoal: Equatable, Sendable {
 
     /// Take the leader key if it is free, and keep it.
     package var wantsLease = false
-    /// It is performed only while this server holds the leader key.
+    /// Performed only while this server holds the leader key.
     package var write: Write?
     /// Raised to have the lease confirmed now.
     package var round: UInt64 = 0

@@ -85,7 +85,7 @@ struct CrashCheck: Sendable {
     /// The helpers that could not reach it.
     var unreachable: Set<ServerName> = []
 
-    /// Its port is closed and no helper reaches it: it is dead.
+    /// Whether the member is certainly dead: its port is closed, and no helper reaches it.
     var isConclusive: Bool {
         self.isRefused && (self.windowEnd == nil || self.helpers.allSatisfy(self.unreachable.contains))
     }

@@ -75,10 +75,10 @@ struct MemberRecord: Equatable, Sendable {
         MemberView(name: self.name, state: self.state, incarnation: self.incarnation, addresses: self.addresses, id: self.id)
     }
 
-    /// It is dead or has left: only a later incarnation brings it back.
+    /// Whether the member is dead or has left. Only a later incarnation brings it back.
     var isGone: Bool { self.state == .dead || self.state == .left }
 
-    /// It has announced a restart whose deadline has not passed.
+    /// Whether the member has announced a restart whose deadline has not passed.
     func isRestartPending(now: Instant) -> Bool {
         guard self.state == .restarting, let until = self.until else { return false }
         return now < until

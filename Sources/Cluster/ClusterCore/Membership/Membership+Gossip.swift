@@ -24,7 +24,7 @@ extension Membership {
         let before = record
         guard record.merge(heard) else {
             self.records[update.name] = record
-            // Its generation is older than the one known here: it may have lost its disk, and must be told.
+            // The peer's generation is older than the one known here. It may have lost its disk, and must be told.
             if update.name == peer, heard.instance != record.instance { self.tell(peer, now) }
             return
         }
@@ -154,7 +154,7 @@ extension Membership {
         let taken = self.broadcasts.take(count: Self.updatesPerMessage, room: MembershipMessage.updateRoom / 2) {
             update($0)?.encodedLength ?? 0
         }
-        // Its own record is already first.
+        // The recipient's own record is already first in `updates`.
         return updates + taken.filter { $0 != name }.compactMap(update)
     }
 

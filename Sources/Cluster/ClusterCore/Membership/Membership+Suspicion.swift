@@ -56,7 +56,7 @@ extension Membership {
         self.reached(name, now)
         self.records[name]?.heardAt = now
         guard let record = self.records[name], record.state == .suspect || record.isGone else { return }
-        // It is suspected or declared dead, so it has to refute.
+        // The member must learn that it is suspected or declared dead, so that it can refute that.
         self.tell(name, now)
     }
 

@@ -13,7 +13,7 @@ package struct Membership: Sendable {
     var me: MemberRecord
     /// The other members.
     var records: [ServerName: MemberRecord] = [:]
-    /// Their names, sorted.
+    /// The keys of `records`, sorted.
     var names: [ServerName] = []
     /// The peers with a control link.
     var links: Set<ServerName> = []

@@ -86,7 +86,7 @@ package struct PortGrant: Equatable, Sendable {
     package var exposure: String
     /// The ballot of the write that assigned it: the fencing token.
     package var token: Ballot
-    /// It is being reclaimed: every server has to unbind it first.
+    /// Whether the port is being reclaimed. Every server has to unbind it first.
     package var isEnding: Bool
 
     package init(client: String, installation: WireID, exposure: String, token: Ballot, isEnding: Bool = false) {

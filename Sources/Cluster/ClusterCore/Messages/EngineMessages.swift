@@ -44,9 +44,9 @@ package enum EngineMessage: Equatable, Sendable {
 package struct EngineReport: Equatable, Sendable {
     enum Role: Equatable, Sendable {
         case follower
-        /// It holds etcd's leader key.
+        /// The sender holds etcd's leader key.
         case leader
-        /// It has just given up the leader key, and the others leave it to this server.
+        /// The sender has just released the leader key, and the other servers leave it to the named one.
         case yielding(to: ServerName)
     }
 

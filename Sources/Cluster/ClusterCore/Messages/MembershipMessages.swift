@@ -20,13 +20,13 @@ package struct MemberUpdate: Equatable, Sendable {
     /// Durations are in milliseconds from the time of sending, so the servers' clocks are never compared.
     package enum Status: Equatable, Sendable {
         case alive
-        /// These members had no answer from it; at most `Limits.suspecters`.
+        /// The listed members, at most `Limits.suspecters`, got no answer from the member.
         case suspect(by: [ServerName])
         /// `forgetIn`: how long it is still remembered.
         case dead(forgetIn: UInt32)
-        /// It has announced its shutdown.
+        /// The member has announced its shutdown.
         case left(forgetIn: UInt32)
-        /// It has announced that it will be back within this time.
+        /// The member has announced that it will be back within this time.
         case restarting(within: UInt32)
     }
 
@@ -35,7 +35,7 @@ package struct MemberUpdate: Equatable, Sendable {
     package var status: Status
     /// Where peers dial it; at most `Limits.peerAddresses`.
     package var addresses: [PeerAddress]
-    /// Its voter id.
+    /// The member's voter id.
     package var id: WireID
     /// The id of its process.
     package var instance: WireID

@@ -170,7 +170,7 @@ package struct RegistryDelta: Equatable, Sendable {
         /// The sender's version when it built the part; equal to `upTo` if nothing follows.
         package var asOf: UInt64
         package var collected: UInt64
-        /// These are sorted by rising version.
+        /// Sorted by ascending version.
         package var entries: [RegistryEntry]
 
         package init(

@@ -28,7 +28,7 @@ package struct SplitDetector: Sendable {
         case active
         /// See `Suspension.listening`.
         case listening
-        /// It takes no changes.
+        /// The server accepts no changes to the cluster's state.
         case standingBack
     }
 

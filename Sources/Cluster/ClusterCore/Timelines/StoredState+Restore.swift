@@ -4,7 +4,7 @@ import TunnelWire
 
 /// What a restore knows besides the state that it restores.
 package struct Restoration: Sendable {
-    /// It has a new id, because the votes of the old one are forgotten.
+    /// The restored server. Its voter id is new, because the votes cast under the old one are forgotten.
     package var voter: Voter
     package var time: Timestamp
     /// The other controllers, as far as their addresses or their fates are known.

@@ -8,7 +8,7 @@ struct NextProgram: Sendable {
     struct Setup: Sendable {
         /// The program's name, for messages.
         var name: String
-        /// Its path; a package manager may have replaced the file since startup.
+        /// The path of the executable, which a package manager may have replaced since startup.
         var program: String
         var arguments: [String]
         var environment: [String: String]

@@ -143,7 +143,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     /// Does not return unless it fails.
     private func exec(_ handoff: Handoff, isRead: Bool, isEnding: Bool) throws {
         var environment = self.setup.environment
-        // These describe what this process inherited, and would mislead the next program.
+        // Remove the variables that describe what this process inherited. They would mislead the next program.
         for name in ["LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", "WATCHDOG_PID", "WATCHDOG_USEC", IncomingHandoff.variable] {
             environment[name] = nil
         }

@@ -17,7 +17,7 @@ package enum ClientCredentials {
         let expiries: [CertificateExpiry]
         /// Verifies server certificates; nil with a token.
         let trust: CertificateTrust?
-        /// Its own chain as PEM text; nil with a token.
+        /// The client's own certificate chain as PEM text; nil with a token.
         private let certificate: String?
         private let tls: TLSContext
         private let credential: DialerCredential
@@ -44,7 +44,7 @@ package enum ClientCredentials {
         /// Nil with a certificate.
         var key: AuthenticationKey? { if case .token(let key) = self.credential { key } else { nil } }
 
-        /// This takes effect with the next dial.
+        /// Takes effect with the next dial.
         func applyToFronts() {
             self.frontCAs.install()
             self.frontHeaders.install()

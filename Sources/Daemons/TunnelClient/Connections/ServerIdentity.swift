@@ -5,7 +5,7 @@ struct ServerIdentity: Codable, Sendable {
     var name: String
     var installation: WireID
     var instance: WireID
-    /// Its program and version, for display.
+    /// The server's program and version, for display.
     var software: String
 
     private enum CodingKeys: String, CodingKey {

@@ -8,7 +8,7 @@ struct DialScope: Equatable {
     struct Candidate: Equatable {
         let address: IPAddress
         let port: Int
-        /// It is reached without the uplink, so `client.interface` and `source_address` do not apply.
+        /// Whether the address is reached without the uplink, so that `client.interface` and `source_address` do not apply.
         var isLocal: Bool = false
         var isPreferred: Bool = false
 

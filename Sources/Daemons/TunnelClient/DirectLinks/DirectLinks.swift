@@ -21,7 +21,7 @@ final class DirectLinks {
         var dialer: LinkDialer { get }
         /// Whether a server that makes introductions is linked.
         var hasIntroducer: Bool { get }
-        /// Those that are up, each with the port at which its server sees it, or 0.
+        /// The server links that are up, each with the source port that its server observes, or 0.
         var links: [(session: SessionDriver, observedPort: UInt16)] { get }
         func send(_ report: PathReport)
     }

@@ -7,11 +7,11 @@ import TunnelWire
 /// A session with another worker. It carries only packets, which are never replayed, so it ends with its link.
 final class DirectSession: SessionDelegate {
     enum State: Equatable {
-        /// Its addresses have not been checked yet. Can transition to: firstLoopTest, usable.
+        /// The link's addresses have not been checked yet. Can transition to: firstLoopTest, usable.
         case attaching
         /// Can transition to: usable.
         case firstLoopTest
-        /// It may loop if it leaves by another interface than the links with the servers. Can transition to: repeatedLoopTest.
+        /// `mayLoop` is set if the link leaves by another interface than the server links. Can transition to: repeatedLoopTest.
         case usable(mayLoop: Bool)
         /// Can transition to: usable.
         case repeatedLoopTest

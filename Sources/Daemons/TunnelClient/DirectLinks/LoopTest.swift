@@ -16,7 +16,7 @@ struct LoopTest {
 
     let link: SessionDriver
     let workerSwitch: WorkerSwitch
-    /// It is not called if the link ends first.
+    /// Not called if the link ends first.
     let completion: (_ isLoop: Bool) -> Void
 
     func run(attempt: Int = 0, backoff: Backoff = Backoff(from: Self.pause, to: .seconds(60))) {

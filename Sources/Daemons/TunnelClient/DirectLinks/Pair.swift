@@ -13,10 +13,10 @@ struct Pair {
     /// Each raw value is a metric label value.
     enum State: String, CaseIterable {
         case direct
-        /// It is being introduced or dialled.
+        /// The other worker is being introduced or dialled.
         case pending
         case unreachable
-        /// It has a link, but the path through the servers is better.
+        /// A direct link exists, but the path through the servers is better.
         case slower
         case offline
         case denied
@@ -74,7 +74,7 @@ struct Pair {
         let wasOnline: Bool = self.isOnline
         self.isOnline = new.locator != nil
         new.isNeighbour = answers.contains(where: \.isNeighbour)
-        // It may only have lost the uplink.
+        // Keep the locator of an offline worker: it may have lost only its uplink, and still be reachable directly.
         if !self.isOnline, new.key != nil, new.name == old?.name {
             new.locator = old?.locator
             new.isNeighbour = self.isNeighbour

@@ -42,7 +42,7 @@ final class PairLinks {
         return link.hasPacketBacklog && link.isReadyForPackets
     }
     var usable: [DirectSession] { self.sessions.filter { $0.link != nil } }
-    /// These are in the order of `usable`.
+    /// In the order of `usable`.
     private var links: [PathChooser.Link] { self.sessions.compactMap(\.link) }
 
     /// The heartbeat interval, if one of the two workers has a longer one than the default.

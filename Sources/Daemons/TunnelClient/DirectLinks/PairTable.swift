@@ -12,7 +12,7 @@ struct PairTable {
         case neither
     }
 
-    /// This is more than a probe and its answer, so that a scan introduces nobody.
+    /// More packets than a probe and its answer, so that a scan causes no introductions.
     static let packetThreshold: Int = 4
     static let idleTimeout: Duration = .seconds(600)
     /// A worker that reaches no server cannot learn of a revocation, so its introductions end after this long.

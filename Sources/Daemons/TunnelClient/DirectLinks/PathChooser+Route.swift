@@ -5,7 +5,7 @@ extension PathChooser {
         enum Condition {
             case answering
             case silent
-            /// Its loop test is being repeated.
+            /// The link's loop test is being repeated.
             case beingTested
         }
 

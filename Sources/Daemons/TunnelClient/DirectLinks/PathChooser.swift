@@ -74,7 +74,7 @@ struct PathChooser {
         var rate: Double?
         var due: Duration = .zero
         var backoff = Backoff(from: PathChooser.firstWait, to: PathChooser.longestWait, factor: 4)
-        /// It was stalled when it last ended.
+        /// Whether the path was stalled when its link last ended.
         var hasEndedStalled: Bool = false
     }
 
@@ -250,7 +250,7 @@ struct PathChooser {
         return isHeldBack && (self.recent.allSatisfy { $0.roundTrip > score } || self.clock >= self.lastTrial + Self.firstWait)
     }
 
-    /// It carries little, but with a far shorter round trip, so the sender has paused and the path is not to blame.
+    /// Whether the sender has paused: the rate is low but the round trip is far shorter, so the path is not to blame.
     private static func isIdle(_ sample: Sample, in trial: Trial) -> Bool {
         !sample.isBacklogged && sample.rate <= trial.baseline * Gain.servers && sample.isFarQuicker(than: trial.roundTrip)
     }

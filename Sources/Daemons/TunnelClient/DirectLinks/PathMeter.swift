@@ -19,7 +19,7 @@ struct PathMeter {
     private static let shortestInterval: Duration = .milliseconds(500)
     private static let pendingLimit: Int = 16
 
-    /// These count bytes, over all paths.
+    /// Bytes sent and received, over all paths.
     private(set) var sent: Int = 0
     private(set) var received: Int = 0
     /// The part of `sent` that has taken another path, because the current one was silent.

@@ -32,7 +32,7 @@ extension GotunnelClient {
             guard self.handoff != nil || !settings.exposures.isEmpty || !settings.forwards.isEmpty || self.isRunning else {
                 throw StartupError("client.kubernetes: \(error)", .configuration)
             }
-            // It fails only after the event loop has ended.
+            // `onLoop` fails only after the event loop has ended.
             try? await self.onLoop { $0.closeInterception() }
             guard self.problems.withLock({ $0.updateValue("\(error)", forKey: Self.key) }) != "\(error)" else { return nil }
             self.log.error("cannot intercept the apiserver's addresses", metadata: ["reason": "\(error)"])
@@ -45,11 +45,11 @@ extension GotunnelClient {
         var enforcer = started
         while enforcer == nil, self.problems.withLock({ $0[Self.key] != nil }) {
             guard await Task.pause(for: .seconds(5)), !self.isDraining else { return }
-            // It notes its failure in the status.
+            // `startInterception` records its own failure in the status.
             enforcer = try? await self.startInterception()
         }
         guard let enforcer else { return }
-        // It fails only after the event loop has ended.
+        // `onLoop` fails only after the event loop has ended.
         let apiserver = try? await self.onLoop { $0.interception }
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await apiserver?.run(on: self.eventLoop) }

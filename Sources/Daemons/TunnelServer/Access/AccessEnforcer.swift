@@ -56,7 +56,7 @@ final class AccessEnforcer: Sendable {
     /// - Returns: the number of sessions that ended because of their certificate.
     @discardableResult
     func use(_ settings: ServerSettings, _ credentials: ServerCredentials) async -> Int {
-        // It fails only after the event loop has ended.
+        // `submit` fails only after the event loop has ended.
         _ = try? await self.control.submit {
             self.settings.replace(with: settings)
             self.credentials.replace(with: credentials)

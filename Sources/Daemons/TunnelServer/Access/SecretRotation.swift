@@ -185,7 +185,7 @@ final class SecretRotation: Sendable {
         try await self.turns.run { [self] in
             let settings = self.settings.current
             let old = self.access.credentials.current
-            // It may have been fetched a moment before it is pushed.
+            // This server may have fetched the step just before it was pushed here.
             if step == old.rotated?.current { return }
             guard step.isLater(than: old.rotated?.current) else { throw RequestRefusal("a later rotation has begun") }
             let rotated = RotatedSecrets(step, replacing: old.configuredSecrets, after: old.rotated)

@@ -47,7 +47,7 @@ struct SettingsAdmin: AdminClusterSettings {
 
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
         let settings: SharedSettings = try Self.parse(document)
-        // It would admit no clients under settings that it cannot read.
+        // An older server would admit no clients under settings that it cannot parse.
         if settings.nodePorts != nil, let old = self.directory.server(before: .v040) {
             throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
         }

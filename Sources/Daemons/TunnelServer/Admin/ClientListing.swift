@@ -5,8 +5,8 @@ import TunnelWire
 
 /// Lists the clients of the cluster, sorted by name.
 ///
-/// It selects by name first and builds only the rows of the page, so that a page of a large fleet takes little time from the
-/// event loops.
+/// Names are selected first, and only the rows of the requested page are built, so that a page of a large fleet takes little time
+/// from the event loops.
 struct ClientListing {
     /// Identifies a row: a name has one for its holder, wherever that is linked, and one for each backup on this server.
     private struct Key: Hashable {

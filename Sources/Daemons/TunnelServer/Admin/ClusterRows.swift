@@ -152,7 +152,7 @@ enum ClusterExposures {
         case .assigned: row.port = row.port ?? assigned.map(Int.init)
         }
         if exposure.isHealthy, exposure.port == .assigned, row.port == nil {
-            // It is published as healthy while the leader is asked, so that all servers listen as soon as it has a port.
+            // An exposure that awaits its port is published as healthy, so that all servers listen as soon as it has one.
             row.reason = row.reason ?? PortProblem.awaitsLeaderText
         } else if exposure.isHealthy {
             row.isHealthy = true

@@ -122,7 +122,7 @@ struct NodeListing {
         row.lastSeen = worker.lastSeen
         row.controllers = linked
         guard worker.state == .online else {
-            // Its routes and exposures are down because it is.
+            // Report only the worker's absence, which is why its routes and exposures are down.
             row.findings = [Self.finding(self.absence(of: worker))]
             return row
         }

@@ -16,7 +16,7 @@ final class ClusterDirectory: Sendable {
     enum Change: Sendable {
         /// A client's registration on another server has changed.
         case client(String)
-        /// These ports may have to be bound, unbound or given to another holder.
+        /// The listed ports may have to be bound, unbound or given to another holder.
         case ports([ListenPort])
         /// The other servers or their records have changed.
         case servers
@@ -134,7 +134,7 @@ final class ClusterDirectory: Sendable {
     var leadership: Leadership? { self.state.withLock { $0.leadership } }
     var recentElections: Int { self.state.withLock { $0.elections.count(now: .now) } }
 
-    /// Those with a session on any server.
+    /// The clients with a session on any server.
     var clientNames: Set<String> { self.state.withLock { Set($0.own.keys).union($0.owners.keys) } }
 
     enum Release: Int {

@@ -49,7 +49,7 @@ struct ClusterPlan {
             // Save the ports first: after a crash between the two writes, this step is repeated.
             Self.carry(old.state.grants, into: &reservations, at: WallClock.milliseconds)
             try reservationFile.save(reservations)
-            // Its terms and votes mean nothing in another cluster, so it gets a new voter id.
+            // The standalone server's terms and votes mean nothing in another cluster, so it gets a new voter id.
             id = WireID.random(using: &rng)
             stored = StoredState(generation: old.generation)
             hasLeftStandalone = true

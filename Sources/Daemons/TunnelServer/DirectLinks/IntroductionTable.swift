@@ -119,6 +119,6 @@ extension Locator {
             || [self, other].allSatisfy { !$0.isBehindNAT && IPAddress(packed: $0.observed)?.isPrivate == true }
     }
 
-    /// This looks only at IPv4.
+    /// Considers only IPv4.
     var isBehindNAT: Bool { !self.locals.contains { IPAddress(ipv4: $0.address).bytes == self.observed } }
 }

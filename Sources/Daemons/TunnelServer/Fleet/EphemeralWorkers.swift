@@ -21,7 +21,7 @@ struct EphemeralWorkers {
         var record: MachineRecord
         /// Whether it has been online since the last doubt.
         var wasSeen: Bool = false
-        /// It has closed its connections and stayed away, which a later doubt does not change.
+        /// Whether the worker closed its connections and stayed away. A later doubt does not reset this.
         var hasEnded: Bool = false
         /// Since when it has been offline; since when other workers were online too; and since when it could have come back.
         var offlineSince: Instant?

@@ -31,7 +31,7 @@ struct FleetLedger {
         /// The servers that have a session, sorted.
         var holders: [ServerName] = []
         var isOnline = false
-        /// It has gone offline since this process began.
+        /// Whether the worker has gone offline since this process started.
         var hasBeenOffline: Bool = false
         /// A link has timed out since it was last online.
         var hasTimedOut: Bool = false

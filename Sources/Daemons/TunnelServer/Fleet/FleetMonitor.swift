@@ -260,7 +260,7 @@ actor FleetMonitor {
     private func report() async {
         let first = self.loops.all[0]
         let own = await self.reporter.report()
-        // It fails only after the event loop has ended.
+        // `submit` fails only after the event loop has ended.
         guard let peers = try? await first.eventLoop.submit({ first.value.relay.reportingPeers }).get() else { return }
         self.exchange.note(changed: self.ledger.changed)
         self.ledger.changed = []

@@ -15,7 +15,7 @@ struct NodeLocator {
         /// The name of its daemon, if it has one.
         let name: String
         let kind: Kind
-        /// Its InternalIP, or else its node address.
+        /// The machine's InternalIP, or else its node address.
         let address: IPAddress?
     }
 

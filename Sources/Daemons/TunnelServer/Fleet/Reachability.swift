@@ -4,7 +4,7 @@ import Addresses
 struct Sighting {
     enum Presence {
         case online
-        /// Its connections were closed or reset, or this process has not seen it.
+        /// The worker's connections were closed or reset, or this process has not seen it.
         case disconnected
         case timedOut
     }
@@ -22,7 +22,7 @@ struct Reachability {
     private static let togetherWithin: UInt64 = 60_000
 
     let isAnyOnline: Bool
-    /// Those from which a worker is online.
+    /// The networks from which at least one worker is online.
     private let networks: Set<CIDR>
     /// Whether a worker is online from beyond the servers' own networks: from any address, and from a public one.
     private let isReached: (atAll: Bool, publicly: Bool)

@@ -17,7 +17,7 @@ struct ServerReporter: Sendable {
     let split: Live<SplitVerdict>
     let loops: PerLoop<ServerLoop>
 
-    /// Those for which the status has no key of its own.
+    /// The findings for which the status has no key of its own.
     var machineFindings: [DaemonReport.Finding] {
         let elections: String? = ServerStatus.warning(aboutElections: self.directory.recentElections)
         return (elections.map { [DaemonReport.Finding(ReportedFinding.leadership, $0)] } ?? [])

@@ -4,7 +4,7 @@ struct SessionReading: Sendable {
     private static let limit: Int = 100_000
 
     private(set) var names: Set<String> = []
-    /// Those of the sessions that have ended come first.
+    /// The samples of ended sessions come first.
     var samples: [SessionSample] = []
     /// The ephemeral workers whose link this server has refused, or whose session it has ended.
     var turnedAway: Set<String> = []

@@ -71,7 +71,7 @@ struct FrozenClient: Codable, Sendable {
     /// The version of its last registration; nil if it has not registered yet.
     var version: UInt64?
     var exposures: [Exposure]
-    /// Its allowed route claims; absent in the handoff of a version without routing.
+    /// The client's allowed route claims; absent in the handoff of a version without routing.
     var isNode: Bool?
     var routes: [String]?
     /// Absent for the holder of the name.

@@ -131,7 +131,7 @@ struct ServerThaw: Sendable {
         }
     }
 
-    /// Its connections stay in the socket pool, and are reset with all others that are not claimed.
+    /// Gives up a frozen session. Its connections stay in the socket pool, and are reset with all other unclaimed ones.
     private func lose(_ frozen: FrozenDriver, _ done: Completion) {
         self.pairs.lose(frozen)
         done(frozen.connections.count)

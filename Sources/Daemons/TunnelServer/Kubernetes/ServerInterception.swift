@@ -61,7 +61,7 @@ final class ServerInterception: Sendable {
     /// Stops accepting. New connections queue in the kernel for the next process.
     func freeze() async -> [HandoffListener] {
         guard let listeners = self.listeners.withLock({ $0 }) else { return [] }
-        // It fails only after the event loop has ended.
+        // `submit` fails only after the event loop has ended.
         return (try? await listeners.eventLoop.submit { listeners.value.freeze() }.get()) ?? []
     }
 

@@ -141,7 +141,7 @@ final class DrainController: Sendable {
             state.generation += 1
             return state.drain.take()
         }
-        // It may still be telling clients about the drain, which must not arrive after the cancellation.
+        // Wait for the drain's task. It may still be notifying clients, and no such notice may arrive after the cancellation.
         _ = await cancelled?.value
         guard self.state.withLock({ $0.drain == nil }) else { return }
         self.admission.setDraining(false)

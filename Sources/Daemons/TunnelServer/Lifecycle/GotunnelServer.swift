@@ -178,14 +178,14 @@ package final class GotunnelServer: Service {
             tasks.addTask { await self.watchKubernetes() }
             tasks.addTask { await ApiserverFollower(self.shared)?.run(group: self.group) }
             tasks.addTask { await cancelWhenGracefulShutdown { await self.enrolment.maintainRecords() } }
-            // It throws only when it is cancelled.
+            // The split watch throws only when it is cancelled.
             tasks.addTask { try? await cancelWhenGracefulShutdown { try await self.enrolment.splitWatch.run() } }
             await self.serveAndDrain()
             tasks.cancelAll()
             // The drain has sent the workers elsewhere, so the fallback route has to carry the packets while the disk is waited for.
             await self.shared.nodeDevice?.release()
             await self.fleet.close()
-            // This comes before the group waits for its tasks, because it fails a write that waits for a leader.
+            // Stop before the group waits for its tasks, because stopping fails a write that waits for a leader.
             await self.stop()
         }
     }
@@ -236,7 +236,7 @@ package final class GotunnelServer: Service {
 
     private func updateDialledWorkers() {
         self.dialer.post { [store = self.shared.enrolment, voter = self.cluster.voter] dialer in
-            // They are read on the dialer's loop, so that older records cannot overtake newer ones.
+            // Read the records on the dialer's loop, so that older ones cannot overtake newer ones.
             let records: Records = store.records
             dialer.update(records.hasRemoved(voter) ? Records() : records)
         }

@@ -55,7 +55,7 @@ final class LinkListener: Sendable {
     func freeze() async -> HandoffListener? {
         let state = self.state.withLock { $0 }
         guard let channel = state.channel else { return nil }
-        // These fail only if the socket is closed already. The next process then binds its own.
+        // Both calls fail only if the socket is closed already. The next process then binds its own.
         let descriptor = try? await channel.eventLoop.submit { ListeningSocket.duplicate(channel) }.get()
         try? await channel.close().get()
         return descriptor.map { HandoffListener(.link, $0, isActivated: state.isActivated) }
@@ -63,7 +63,7 @@ final class LinkListener: Sendable {
 
     func stop() async {
         let channel = self.state.withLock { $0.channel.take() }
-        // It fails only if it is closed already.
+        // Fails only if the channel is already closed.
         try? await channel?.close().get()
     }
 }

@@ -8,7 +8,7 @@ import TunnelWire
 final class NodeDirectory: Sendable {
     /// Whether this server carries packets.
     enum Readiness: Equatable {
-        /// It is only a matter of time.
+        /// Not yet, but nothing has failed.
         case starting
         case ready
         case failed(String)

@@ -42,7 +42,7 @@ struct NodeTable: Sendable {
         var internalIP: IPAddress?
         /// The endpoints of the Service `kubernetes`.
         var apiservers: [IPAddress] = []
-        /// Those of this machine's interfaces.
+        /// The addresses of this machine's interfaces.
         var ownAddresses: Set<IPAddress> = []
         var clusterPorts: [PortRange] = []
         var ownPorts: [PortRange] = []

@@ -13,7 +13,7 @@ struct RelayReadiness {
     var expected: Set<ServerName>
     /// The peers that gossip has named, except those that have left.
     var members: [ServerName: MemberView.State] = [:]
-    /// Those whose registry entries have arrived, and with which every event loop has a data session.
+    /// The peers whose registry entries have arrived, and with which every event loop has a data session.
     var relays: Set<ServerName> = []
 
     func isReady(after wait: Duration) -> Bool {

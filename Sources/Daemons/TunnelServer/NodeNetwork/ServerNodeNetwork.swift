@@ -152,7 +152,7 @@ struct ServerNodeNetwork: Sendable {
         guard await self.storeDefaults() else { return .serverFailed }
         var obstacles: Obstacles = [:]
         let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
-        // Those that had an address come first, or a new worker might get it.
+        // Workers that had an address come first, or a new worker might be given that address.
         var queue: ArraySlice<AddressRequest> = waiting.sorted {
             ($0.value.earlier?.ipv4 ?? .max, $0.key) < ($1.value.earlier?.ipv4 ?? .max, $1.key)
         }

@@ -14,7 +14,7 @@ final class Registration {
         var declaration: ExposureDeclaration
         /// Why it is not active; nil if it is, or if only its target is down.
         var problem: String?
-        /// Its fixed or dynamic port.
+        /// The exposure's fixed or dynamic port.
         var port: ListenPort?
         /// The rules do not allow it.
         var isForbidden = false

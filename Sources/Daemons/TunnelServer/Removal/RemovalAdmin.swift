@@ -10,7 +10,7 @@ struct RemovalAdmin {
     /// How long a running machine is given to take its removal in.
     private static let departureTime: Duration = .seconds(5)
 
-    /// It is longer than an election takes with either engine.
+    /// Longer than an election takes with either engine.
     private static let electionTime: Duration = .seconds(15)
 
     let shared: SharedState
@@ -78,7 +78,7 @@ struct RemovalAdmin {
     }
 
     private func removeWorker(_ name: String) async throws {
-        // This comes first, so that the name is still known after an interruption.
+        // Record the removal first, so that the name is still known after an interruption.
         try await self.writer.administer { $0.noteRemoval(ofWorker: name) }
         // This server's copy may have lacked an invitation, so it ends only with a transaction that finds nothing.
         while try await self.writer.administer({ $0.revoke(name) }) != RecordTransaction.Revocation() {}

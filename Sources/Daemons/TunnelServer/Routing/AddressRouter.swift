@@ -80,7 +80,7 @@ struct AddressRouter {
         if let node = endpoint.node.flatMap({ self.view?.node(named: $0) }) {
             return try self.route(to: endpoint.address, port: port, on: node)
         }
-        // It is on no node, so no worker's claim to its address counts.
+        // The endpoint is on no known Node, so no worker's claim to its address counts.
         guard let route = try self.trustedRoute(to: endpoint.address, port: port) else {
             throw self.noRoute(to: endpoint.address)
         }

@@ -97,7 +97,7 @@ final class SessionRouting {
     func answerPaths() { self.paths?.answer(on: self.driver, from: self.details.source, isEnrolled: self.details.place != nil) }
 
     func resumed(by peer: AuthenticatedPeer) {
-        // It may have been downgraded in place.
+        // The client may have been downgraded in place.
         self.paths.take()?.isActive = false
         self.isListening = false
         self.healthyElsewhere = []

@@ -35,7 +35,7 @@ enum StreamRouter {
         case tryUnhealthy(service: String, thenPeers: [ServerName])
         /// Pass it on to this client's session here.
         case relayToClient(String)
-        /// It is a client's link that a peer forwards: start its handshake.
+        /// The stream carries a client's link, forwarded by a peer. Start the link's handshake.
         case acceptLink
         /// Ask again when this process has learned more.
         case wait
@@ -90,10 +90,10 @@ enum StreamRouter {
         case responsive
         /// The client is on its way back to a process that has just taken over.
         case awaited(until: Instant)
-        /// It has no link, or that is silent.
+        /// The session has no link, or its link is silent.
         case unreachable
         case absent
-        /// It may not have this stream, and why.
+        /// The client may not be given this stream, for the stated reason.
         case prohibited(String)
     }
 

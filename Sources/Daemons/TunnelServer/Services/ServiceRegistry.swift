@@ -87,7 +87,7 @@ final class ServiceRegistry: Sendable {
         }
     }
 
-    /// It makes no connection, which a passive check promises.
+    /// Checks only that the socket files exist, because a passive health check must not connect.
     private func findMissingSockets() {
         for service in self.snapshot {
             for path in service.uncheckedSockets where access(path, F_OK) != 0 && [ENOENT, ENOTDIR].contains(errno) {

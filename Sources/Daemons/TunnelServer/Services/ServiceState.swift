@@ -9,7 +9,7 @@ struct ServiceState: Sendable {
         let portProtocol: PortProtocol
         let dialled: DialTarget
         fileprivate var tracker: HealthTracker
-        /// Its last check took longer than `slowAfter`, or the present one does.
+        /// Whether the last check took longer than `slowAfter`, or the running one already has.
         fileprivate var isSlow = false
 
         /// Enough checks or dials in a row have failed.
@@ -71,7 +71,7 @@ struct ServiceState: Sendable {
         /// A check is still waiting after `slowAfter`.
         case checkIsSlow
         case dial(failure: String?)
-        /// Its Unix socket does not exist, which needs no second look.
+        /// The target's Unix socket does not exist. One such observation is conclusive.
         case missing
     }
 

@@ -12,7 +12,7 @@ struct NameArbiter {
         /// When it got the name, in milliseconds since 1970; nil for a backup.
         var heldSince: UInt64?
         var isResponsive = true
-        /// Its client has sent GOAWAY.
+        /// Whether the client has sent GOAWAY.
         var isDraining = false
 
         fileprivate var canServe: Bool { self.isResponsive && !self.isDraining }

@@ -30,7 +30,7 @@ struct APIClient: Sendable {
         self.http = HTTPClient(eventLoopGroupProvider: .shared(group), configuration: options)
     }
 
-    // It fails only if it has been shut down before.
+    // Fails only if the HTTP client is already shut down.
     func shutdown() async { try? await self.http.shutdown() }
 
     /// Returns whether a server with a valid certificate answers there, with whatever status.

@@ -48,7 +48,7 @@ package struct Node: Sendable, Equatable {
 
     package static let flannelAnnotation = "flannel.alpha.coreos.com/public-ip"
     package static let flannelIPv6Annotation = "flannel.alpha.coreos.com/public-ipv6"
-    /// Its value has a prefix length, as in `10.0.0.11/24`.
+    /// The annotation's value includes a prefix length, as in `10.0.0.11/24`.
     private static let calicoAnnotation = "projectcalico.org/IPv4Address"
     /// The NodeRestriction admission plugin keeps a kubelet from setting labels with this prefix.
     package static let siteLabel = "node-restriction.kubernetes.io/gotunnel-site"
@@ -201,7 +201,7 @@ package struct EndpointSlice: Sendable, Equatable {
         package var address: IPAddress
         package var node: String?
         package var isReady: Bool
-        /// Its pod is terminating, but still answers.
+        /// Whether the pod is terminating but still serving.
         package var isDraining: Bool
 
         package init(address: IPAddress, node: String?, isReady: Bool = true, isDraining: Bool = false) {

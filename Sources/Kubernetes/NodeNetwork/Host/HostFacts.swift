@@ -47,7 +47,7 @@ struct HostFacts: Sendable, Equatable {
     let networks: HostNetworks
     /// A pod's interface that has come since the survey is missing.
     let interfaceNames: [UInt32: String]
-    /// Those that lead to other machines: with a router, a default route or the route to a server. Sorted.
+    /// The interfaces that lead to other machines: those with a gateway, a default route or the route to a server. Sorted.
     let outerInterfaces: [String]
     /// The addresses from which the CNI's VXLAN devices send, each with the port to which it sends.
     let vxlanSenders: [SocketEntry.End]

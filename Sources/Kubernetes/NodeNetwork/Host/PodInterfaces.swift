@@ -8,14 +8,14 @@ enum PodInterfaces {
     private static let kubeRouter: [String] = ["kube-bridge", "tun-*"]
     /// A CNI follows these with at least so many digits of a hash. LXC's `lxcbr0` or a VPN's `tun-de` only begin alike.
     private static let hashLengths: [String: Int] = ["cali": 1, "lxc": 12, "tun-": 7]
-    /// These lead only to this Node's pods.
+    /// The interfaces that lead only to this Node's pods.
     private static let local: Set<String> = ["cni0", "cali*", "lxc*", "kube-bridge"]
 
     /// Every Node of Cilium has this interface.
     static let ciliumHost = "cilium_host"
     /// As nftables matches them, so that a new pod needs no new rule.
     static let patterns: [String] = [Self.flannel, Self.calico, Self.cilium, Self.kubeRouter].flatMap(\.self)
-    /// Those that lead to other Nodes.
+    /// The interfaces that lead to pods on other Nodes.
     static let overlays: [String] = Self.patterns.filter { !Self.local.contains($0) }
 
     static func includes(_ name: String) -> Bool { Self.name(name, matches: Self.patterns) && !Self.isLookalike(name) }

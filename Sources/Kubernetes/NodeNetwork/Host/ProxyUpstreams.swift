@@ -7,7 +7,7 @@ import Netlink
 /// The sockets show that: there is no link, this daemon's request stays unanswered, and a connection that the proxy began at the
 /// same time waits, from the node address. An exemption sends packets in the clear, so a busy proxy must show that several times.
 struct ProxyUpstreams: Sendable {
-    /// This is as close to a process as ss(8) gets without reading other users' descriptors.
+    /// Stands for a socket's process. User and cgroup are as close as ss(8) gets without reading other users' descriptors.
     private struct Owner: Equatable {
         let user: UInt32
         let cgroup: UInt64
@@ -66,7 +66,7 @@ struct ProxyUpstreams: Sendable {
         }
     }
 
-    /// Those of the proxy's connections that appeared with a request of this daemon, and have lasted since the last look.
+    /// The proxy's outgoing connections that appeared with a request of this daemon, and have lasted since the last check.
     private mutating func connectionsForWaitingRequests(
         among sockets: [SocketEntry], proxy: Set<SocketEntry.End>
     ) -> [SocketEntry] {

@@ -5,7 +5,7 @@ import Netlink
 import Settings
 
 /// The part of the node network that lives in the kernel: the device's address, routes, routing rules and the nftables table.
-/// It all outlasts the process. Every method blocks.
+/// All of that outlasts the process. Every method blocks.
 package struct NodeKernel: Sendable {
     private var installed: (ruleset: Ruleset, listing: Nftables.Listing)?
     /// How often the table was replaced, each time with new counters.
@@ -45,7 +45,7 @@ package struct NodeKernel: Sendable {
                 return "\(error)"
             }
         }
-        // These fail on a kernel without IPv6. No such failure may take IPv4 down, and the next change tries again.
+        // The removals fail on a kernel without IPv6. No such failure may take IPv4 down, and the next change tries again.
         try? Self.set(routes: [], rules: [], .ipv6, state.ipv4.plan.tables.all)
         for stale in addresses where stale.isIPv6 { try? interface.change(RTM_DELADDR, stale) }
         guard state.input.assignment.isDualStack else { return nil }
@@ -113,7 +113,7 @@ package struct NodeKernel: Sendable {
         }
         let tables: ClosedRange<UInt32> = (rule?.table.map(NodeRouteTables.init(allPorts:)) ?? .init(InterceptSettings())).all
         try Self.set(routes: [], rules: [], .ipv4, tables)
-        // It fails on a kernel without IPv6.
+        // Fails on a kernel without IPv6.
         try? Self.set(routes: [], rules: [], .ipv6, tables)
         try Nftables.remove(table: NodeRules.table)
         file?.remove()

@@ -28,7 +28,7 @@ struct Traffic: Sendable, Hashable {
 package enum AdmittedTraffic {
     /// Flannel's and Cilium's VXLAN, Calico's VXLAN, and Geneve.
     package static let overlayPorts: [Int] = [8_472, 4_789, 6_081]
-    /// They lead to pods, which the overlay reaches anyway.
+    /// Kubernetes' default NodePort range. NodePorts lead to pods, which the overlay reaches anyway.
     static let serviceNodePorts: ClosedRange<Int> = 30_000...32_767
     /// BGP, Cilium's health checks, Typha, the apiserver and the kubelet.
     static let nodePorts: [Int] = [179, 4_240, 5_473, 6_443, 10_250]

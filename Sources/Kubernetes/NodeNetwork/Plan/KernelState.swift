@@ -49,7 +49,7 @@ struct KernelState: Sendable {
 
     var input: NodeInput { self.ipv4.plan.input }
 
-    /// Those of the device.
+    /// The device's per-interface sysctls.
     var sysctls: [Interface.Sysctl: UInt32] {
         [
             // Replies can come by another path than their requests.

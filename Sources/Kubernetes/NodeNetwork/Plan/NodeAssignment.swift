@@ -9,7 +9,7 @@ package struct NodeAssignment: Sendable, Equatable {
     package var ranges: [CIDR]
     /// The addresses of the servers and apiservers, and the InternalIPs of the untunnelled Nodes. Sorted.
     package var hosts: [IPAddress]
-    /// Those of `hosts` at which a server has been seen.
+    /// The addresses in `hosts` at which a server has been seen.
     package var controllers: [IPAddress] = []
     /// By the address that a Node's overlay announces in its place, the Node's InternalIP or node address.
     package var announced: [IPAddress: IPAddress] = [:]

@@ -26,7 +26,7 @@ package struct NodeInput: Sendable, Equatable {
             self.hasOtherWay = hasOtherWay
         }
 
-        /// Those with an address. Sorted.
+        /// The servers and proxies that are given by IP address. Sorted.
         var endpoints: [HostPort] {
             self.servers.union(self.proxies).compactMap { link in
                 link.address.flatMap { HostPort(host: .address($0), port: link.port) }
@@ -52,7 +52,7 @@ package struct NodeInput: Sendable, Equatable {
 
     /// Whether packets may take the LAN, unencrypted, in place of the device.
     package enum Fallback: Sendable, Equatable {
-        /// They do if no daemon has the device open.
+        /// Packets take the LAN only while no daemon has the device open.
         case onStandby
         /// An ordinary Node has no link to a server. Its device leads only to these workers, with which it has direct links.
         case inUse(except: [NodeAddress])

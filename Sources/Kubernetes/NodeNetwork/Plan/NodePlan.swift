@@ -67,7 +67,7 @@ package struct NodePlan: Sendable {
         self.assignment.internalIP.flatMap { self.facts.networks.has($0) ? $0 : nil } ?? self.assignment.address
     }
 
-    /// Those at which the other Nodes know this one.
+    /// The addresses by which the other Nodes know this one.
     var ownAddresses: [IPAddress] { ([self.assignment.address, self.source] + self.assignment.aliases).withoutDuplicates() }
 
     /// What this machine's filter admits besides the usual ports.

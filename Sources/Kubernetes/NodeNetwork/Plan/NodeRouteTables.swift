@@ -4,18 +4,18 @@ import Settings
 /// The node network's routing tables, which follow that of interception. A destination is in only one of them, because the kernel
 /// keeps a learned path MTU with the route.
 struct NodeRouteTables {
-    /// These metrics tell the node network's routes from other programs'.
+    /// Route metrics that distinguish the node network's routes from other programs'.
     static let metric: UInt32 = 17_000
     static let fallbackMetric: UInt32 = 17_001
 
-    /// It has `node_cidr`, and the Nodes for which every port enters the device.
+    /// The table for `node_cidr`, and for the Nodes whose traffic enters the device on every port.
     let allPorts: UInt32
 
-    /// It has the Nodes for which only the admitted ports do.
+    /// The table for the Nodes whose traffic enters the device only on the admitted ports.
     var admittedPorts: UInt32 { self.allPorts - 1 }
-    /// It has the default route of a worker that lacks one.
+    /// The table with a default route, for a worker that has none of its own.
     var lastResort: UInt32 { self.allPorts + 1 }
-    /// It has the other destinations, such as `lan_hosts`. Each entry names its own ports.
+    /// The table for the other destinations, such as `lan_hosts`, each of which lists its own ports.
     var listedPorts: UInt32 { self.allPorts + 2 }
     var all: ClosedRange<UInt32> { self.admittedPorts...self.listedPorts }
 

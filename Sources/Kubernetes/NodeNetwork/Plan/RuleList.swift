@@ -180,7 +180,7 @@ struct RuleList {
 
     // MARK: Without a default route
 
-    /// These come behind all other rules. So they take only packets for which the machine has no route at that moment, even if no
+    /// The rules that follow all others. They match only packets for which the machine has no route at that moment, even if no
     /// daemon runs, and no program that looks for a default route finds this one.
     private var lastResort: [RoutingRule] {
         guard self.plan.needsLastResort else { return [] }

@@ -9,11 +9,11 @@ struct TunnelList: Sendable {
         case nodeCIDR
         /// Every Node admits these ports.
         case allNodes
-        /// These Nodes admit further ports.
+        /// Further ports that only some Nodes admit.
         case someNodes
         /// Only the default route would lead to these private addresses, so the other ports have nothing to lose.
         case unreachableNodes
-        /// These Nodes are also gateways of the machine. Only what has the node address already enters the device.
+        /// Nodes that are also this machine's gateways. Only packets whose source is already the node address enter the device.
         case routers
         case lanHost(LANHost)
     }

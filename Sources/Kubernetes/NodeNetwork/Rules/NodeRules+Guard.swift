@@ -5,7 +5,7 @@ import TunnelWire
 
 /// The guard: what belongs in the tunnel and is about to leave by another interface is counted and dropped.
 ///
-/// It runs before NAT, which would forget a masqueraded connection whose interface has changed, and let it go on as a new one.
+/// The guard runs before NAT, which would forget a masqueraded connection whose interface has changed, and pass it as a new one.
 extension NodeRules {
     /// The guard counts each kind by destination.
     enum Dropped: String, CaseIterable {

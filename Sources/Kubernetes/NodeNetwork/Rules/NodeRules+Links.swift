@@ -8,7 +8,7 @@ import Netlink
 extension NodeRules {
     private static let capture = Statement.goto("captured_link")
 
-    /// It matches a link's packets in the hook `output`.
+    /// Matches a link's packets in the `output` hook.
     private var isLink: Statement { self.input.matchesSockets ? .socketMark(self.input.linkMark) : .mark(self.input.linkMark) }
 
     /// An ordinary Node reaches the controllers' pods without the tunnel.

@@ -29,7 +29,7 @@ struct NodeRules {
             return kept.isEmpty ? nil : .init("own_routes", self.family, ranges: kept)
         }
 
-        /// It matches a TCP packet for one of the list's `exemptEndpoints`; nil if there are none.
+        /// Matches a TCP packet for one of the list's `exemptEndpoints`; nil if there are none.
         var toLinkEndpoint: Ruleset.Rule? {
             let links = Ruleset.NamedSet("links", self.family, endpoints: self.list.exemptEndpoints)
             return self.list.exemptEndpoints.isEmpty ? nil : [.transport(.tcp), .destination(in: links)]

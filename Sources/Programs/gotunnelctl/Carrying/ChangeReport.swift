@@ -8,7 +8,7 @@ struct ChangeReport: Encodable {
     var warnings: [String] = []
     var exposure: ExposureStatus?
     var forward: ForwardStatus?
-    /// Those of the cluster, which name the servers that have not confirmed a change.
+    /// The cluster's messages, which name the servers that have not confirmed a change.
     var messages: [String]?
 
     private enum CodingKeys: String, CodingKey {

@@ -8,7 +8,7 @@ final class SocketBridge: Sendable {
     private let socket: CInt
     private let input: CInt
     private let output: CInt
-    /// Its read end becomes readable when a direction has failed.
+    /// A pipe whose read end becomes readable when either direction has failed.
     private let alarm: [CInt]
     private let hasFailed = Atomic(false)
 

@@ -111,7 +111,7 @@ struct Join: MachineCommand {
                     if let text = joined.kubeconfig { .received(text) } else { .absent }
                 kubernetes = try await setup.kubernetesSteps(joined.record, kubeconfig: kubeconfig)
             }
-            // Those checks have passed.
+            // The first steps have already run, before the invitation was sent.
             if assumed.kubernetes { kubernetes.first = [] }
         } catch {
             setup.report.eraseAnnouncement()

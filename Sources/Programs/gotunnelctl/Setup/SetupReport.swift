@@ -27,7 +27,7 @@ final class SetupReport: SetupConsole {
         /// Whether the daemon runs with this configuration.
         var running: Bool?
         var startCommand: String?
-        /// Its address in the node network.
+        /// The machine's address in the node network.
         var nodeAddress: String?
         var invitation: String?
         /// The `join` command with the invitation.

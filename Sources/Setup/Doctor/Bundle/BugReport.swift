@@ -7,7 +7,7 @@ import Support
 /// Gathers the file of `gotunnelctl doctor --bundle`. Nothing goes in but what is listed here, in `ShareableKeys` and in
 /// `BundleLog`.
 package struct BugReport: Sendable {
-    /// These only print. Other commands of `ip`, such as `xfrm`, would print keys.
+    /// Commands that are read-only and print no secrets. Other `ip` commands, such as `xfrm`, would print keys.
     private static let commands: [[String]] = [
         ["uname", "-srvm"], ["ip", "address"], ["ip", "-4", "rule"], ["ip", "-6", "rule"],
         ["ip", "-4", "route", "show", "table", "all"], ["ip", "-6", "route", "show", "table", "all"], ["nft", "list", "ruleset"],

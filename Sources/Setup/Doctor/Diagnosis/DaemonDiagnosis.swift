@@ -4,7 +4,7 @@ import Support
 
 /// The checks `configuration`, `daemon` and `services`.
 enum DaemonDiagnosis {
-    /// It is a fault, because a run that has checked nothing must not look like a success.
+    /// A fault, because a run that has checked nothing must not look like a success.
     static let lackOfPrivilege = Finding(.daemon, .fault, "this user may not examine it", remedy: "run sudo gotunnelctl doctor")
 
     static func configuration(problems: [String], notices: [String], isDecoded: Bool, isRoot: Bool) -> [Finding] {

@@ -28,7 +28,7 @@ struct DaemonFacts: Sendable {
     var client: ClientStatus? { if case .client(let status)? = self.status { status } else { nil } }
     var isStopped: Bool { if case .stopped = self.state { true } else { false } }
 
-    /// It is a running client, and all its links are down.
+    /// Whether the daemon is a running client whose links are all down.
     var lacksLink: Bool { self.client?.links.allSatisfy { $0.state == .down } ?? false }
 
     /// Why a check that needs the status is skipped.

@@ -4,7 +4,7 @@ import Provisioning
 
 /// The node network as this machine's daemon and kernel see it.
 struct NodeNetworkFacts: Sendable {
-    /// Its flannel is built in, and has no DaemonSet.
+    /// k3s has flannel built in, so there is no DaemonSet for it.
     var isK3s: Bool = false
     var isForwarding = true
     /// The daemon's rows of that kind.

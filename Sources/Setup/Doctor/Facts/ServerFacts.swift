@@ -44,11 +44,11 @@ enum ProbeOutcome: Sendable {
 
     /// Both ends are authenticated, and full-sized packets have passed in both directions.
     case answered(Answer)
-    /// It has only introduced itself, for this reason.
+    /// The server has identified itself but was not authenticated, for the given reason.
     case unverified(Identity, reason: String)
     /// One end does not accept the other.
     case rejected(String, isTokenRefused: Bool = false)
-    /// It is no gotunnel server, or it closed the connection.
+    /// The other end is not a gotunnel server, or closed the connection.
     case failed(String)
     /// TCP connected, and the connection was closed or reset as soon as TLS began.
     case cut
@@ -74,9 +74,9 @@ struct ServerFacts: Sendable {
     enum Evidence: Sendable, Equatable {
         /// This machine has no address of that family.
         case noAddress
-        /// It has no route there, other than into the tunnel.
+        /// This machine has no route to the target, other than into the tunnel.
         case noRoute
-        /// Its own DNAT sends the connection elsewhere.
+        /// A DNAT rule on this machine redirects the connection.
         case translated(to: HostPort)
         /// The address is on this interface of this machine.
         case ownAddress(interface: String)

@@ -7,7 +7,7 @@ struct WorkloadFacts: Sendable {
         var target: HostPort
         /// Nil if it has answered.
         var failure: String?
-        /// Its answer was a refusal, which a rule on the way may have sent too.
+        /// Whether the connection was refused. A firewall rule on the way may have done that, as well as the target.
         var isRefused: Bool = false
     }
 

@@ -9,7 +9,7 @@ struct EvidenceProbe {
     let uplink: Uplink
     let timeout: Duration
 
-    /// It looks up the route to an address for documentation in each family, and sends nothing.
+    /// Looks up the route to a documentation address (RFC 5737, RFC 3849) in each family, without sending anything.
     var hasDefaultRoute: Bool {
         // Without netlink, nothing is said about the routes.
         guard let own = try? HostNetworks.readForeign().addresses.map(\.address.description) else { return true }

@@ -10,7 +10,7 @@ enum FirstPacket {
     /// - Parameter destination: where DNAT has sent it. Only root can ask conntrack for that.
     case sent(source: IPAddress, destination: HostPort?)
 
-    /// These stand for no route, and for routes of the types `unreachable`, `prohibit` and `blackhole`.
+    /// The errors of connect(2) for no route, and for routes of the types `unreachable`, `prohibit` and `blackhole`.
     private static let routingErrors: [CInt] = [ENETUNREACH, EHOSTUNREACH, EACCES, EINVAL]
 
     /// Nil if it cannot be tried.

@@ -35,7 +35,7 @@ struct PodNetworkProbe {
         }
     }
 
-    /// They are the only listeners that every Node is known to have.
+    /// Probes kubelets, because they are the only listeners that every Node is known to have.
     private func kubelets(_ destinations: [String]) async -> [String: TLSOutcome] {
         let probe = TLSProbe(timeout: self.timeout)
         let targets = Array(destinations.compactMap { HostPort($0) }.prefix(Self.kubeletLimit))

@@ -11,7 +11,8 @@ import TunnelWire
 
 /// Makes a TLS handshake and closes the connection. It sends no credentials and no request, so it verifies no certificate.
 ///
-/// It uses NIOSSL as the Kubernetes client does: the providers of links speak only TLS 1.3, which a kubelet may not offer.
+/// The probe uses NIOSSL, as the Kubernetes client does: the links' TLS providers speak only TLS 1.3, which a kubelet may not
+/// offer.
 struct TLSProbe: Sendable {
     let timeout: Duration
     private let context: NIOSSLContext?

@@ -81,7 +81,7 @@ struct WorkloadProbe {
         case .failure(let failure): return .init(target: target, failure: failure.reason)
         case .success(let descriptor):
             defer { close(descriptor) }
-            // It fails only if the task is cancelled.
+            // `runIfActive` fails only if the task is cancelled.
             let failure = try? await NIOThreadPool.singleton.runIfActive { () -> String? in
                 var byte = UInt8(0)
                 var wait = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)

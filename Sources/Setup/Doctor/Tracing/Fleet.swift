@@ -12,7 +12,7 @@ struct Fleet: Sendable {
         self.machines = try AdminClient.decode(try await admin.list("nodes", ListQuery()).body)
     }
 
-    /// Those that are online.
+    /// The controllers that are online.
     var controllers: [String] { self.machines.filter { $0.role == .controller && $0.state == .online }.map(\.name) }
 
     /// Nil for a Node without a daemon.

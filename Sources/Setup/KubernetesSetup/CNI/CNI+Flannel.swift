@@ -27,7 +27,7 @@ extension CNI {
         var cni = Self.flannel(backend: network?.backend?.type, port: network?.backend?.port)
         let hasIPv6: Bool = network?.hasIPv6 ?? false
         cni.pools = [network?.pool, hasIPv6 ? network?.ipv6Pool : nil].compactMap { $0.flatMap { CIDR($0) } }
-        // It takes a route without a gateway, such as those of the device, for a shared LAN.
+        // With DirectRouting, flannel mistakes a route without a gateway, such as those of the device, for a shared LAN.
         if network?.backend?.isDirect == true {
             cni.markOutOfReach(
                 "flannel's DirectRouting bypasses its overlay, so pods on workers will be out of reach. "

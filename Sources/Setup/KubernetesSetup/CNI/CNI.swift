@@ -5,7 +5,7 @@ import NodeNetwork
 struct CNI: Equatable {
     /// A change to one object.
     struct Setting: Equatable {
-        /// It has the form `KIND/NAME`.
+        /// In the form `KIND/NAME`.
         var object: String
         var namespace: String?
         /// The change as the operator is shown it.
@@ -53,7 +53,7 @@ struct CNI: Equatable {
             + "other Nodes. To switch, \(remedy)."
     }
 
-    /// It sends from each Node's InternalIP, and so needs no setting.
+    /// kube-router sends from each Node's InternalIP, and so needs no setting.
     static func kubeRouter(_ daemonSet: Workload) -> CNI {
         let container = daemonSet.container(Self.kubeRouterContainer)
         let words: [String] = (container?.command ?? []) + (container?.args ?? [])

@@ -9,7 +9,7 @@ struct CNISteps: Sendable {
 
     private static let rolloutTimeout = Duration.seconds(180)
 
-    /// They come first: Calico may adopt the device, if that exists before it has its setting.
+    /// The CNI's steps run first, because Calico may adopt the device if that exists before Calico has its setting.
     func setUp(nodeCIDR: CIDR) async throws -> ExtraSteps {
         let (cni, calico) = try await self.recognise()
         // Only warnings depend on it, and a large cluster's list may exceed the limit of kubectl's output.

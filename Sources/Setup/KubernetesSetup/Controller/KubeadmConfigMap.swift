@@ -32,7 +32,7 @@ struct KubeadmConfigMap: Sendable {
     /// The control plane Nodes whose apiserver does not use gotunnel yet. kubeadm would give such an apiserver the flag without
     /// the file, and it would not start.
     ///
-    /// It first waits for the mirror pod of the apiserver at `endpoint`, so that the last controller to finish sees all others.
+    /// First waits for the mirror pod of the apiserver at `endpoint`, so that the last controller to finish sees all others.
     func controllersWithoutEgress(after endpoint: String?) async throws -> [String] {
         let deadline = ContinuousClock.now + Self.mirrorPodTimeout
         let nodes = try await self.kubectl.controlPlaneNodes().compactMap(\.metadata.name)

@@ -75,7 +75,7 @@ extension ApiserverDocument {
 }
 
 extension ApiserverDocument {
-    /// It names the way for each mode, because both read these documents.
+    /// Covers both the node network and the egress selector, because both modes read these documents.
     static var remedyWithoutKubeadm: String {
         "correct it, or set up the node network with --kubeconfig FILE; "
             + "for the egress selector, see \"Without kubeadm\" in docs/egress-selector.md"

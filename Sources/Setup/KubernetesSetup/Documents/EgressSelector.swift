@@ -2,11 +2,11 @@ import Yams
 
 /// The apiserver's `EgressSelectorConfiguration`, classified by what gotunnel may do with it.
 enum EgressSelector: Equatable {
-    /// It sends the selection `cluster` to gotunnel and does nothing else, or it has yet to be written.
+    /// The file sends the selection `cluster` to gotunnel and does nothing else, or has yet to be written.
     case own
-    /// It is the operator's, and sends `cluster` to gotunnel.
+    /// The file is the operator's, and sends `cluster` to gotunnel.
     case shared
-    /// It is the operator's, and does not use gotunnel.
+    /// The file is the operator's, and does not use gotunnel.
     case foreign
 
     static let path = "/etc/kubernetes/egress-selector.yaml"

@@ -12,7 +12,7 @@ package struct SettingsInEffect {
         case keeps
     }
 
-    /// It continues the section `kubernetes`, which only a cluster with the node network has from `init`.
+    /// Example lines to append to the section `kubernetes`, which `init` creates only for a cluster with the node network.
     private static let nodeNetworkExample: String = """
           # allow_ports: [5432]
           # lan_hosts: [{address: 10.0.0.50, ports: [2049]}]

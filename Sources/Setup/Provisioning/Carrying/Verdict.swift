@@ -3,7 +3,7 @@ import AdminModel
 /// Whether a new exposure or forward works, by the client's status.
 package enum Verdict: Equatable, Sendable {
     case works(warning: String?)
-    /// It is not known yet, for this reason.
+    /// The outcome is not known yet, for the given reason.
     case pending(String)
     case refused(String)
 

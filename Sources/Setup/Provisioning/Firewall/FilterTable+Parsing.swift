@@ -95,7 +95,7 @@ extension FilterTable {
             case "ip6": rule.conditions.append(Condition(field: .family, values: [word]))
             case "jump": rule.verdict = rest.first.map(Verdict.jump)
             case "goto": rule.verdict = rest.first.map(Verdict.goto)
-            // Its key is unknown, and any entry may accept.
+            // The verdict map's key is unknown, and any entry may accept.
             case "vmap": rule.verdict = .accept
             default:
                 rule.verdict = Self.verdict(word)

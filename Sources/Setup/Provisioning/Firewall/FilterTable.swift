@@ -49,7 +49,7 @@ struct FilterTable {
         case blocked(rule: String)
     }
 
-    /// Its family and name, for nft.
+    /// The table's family and name, as nft takes them.
     var name: String = ""
     var chains: [String: Chain] = [:]
 

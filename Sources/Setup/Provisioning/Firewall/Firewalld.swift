@@ -76,7 +76,7 @@ struct Firewalld: HostFirewall {
         var rules = [String]()
         if let port = needs.port { rules.append("<port port=\"\(port)\" protocol=\"tcp\"/>") }
         if let mark = needs.markText {
-            // It accepts no range of length 0.
+            // An ipset accepts no prefix of length 0, so two halves stand for all addresses.
             let entries = ["0.0.0.0/1", "128.0.0.0/1"].map { "<entry>\($0),\(mark)</entry>" }
             documents[ipsetPath] = document("ipset", "type=\"hash:ip,mark\"", entries)
             rules.append("<rule family=\"ipv4\"><source ipset=\"\(owner)\"/><accept/></rule>")

@@ -4,8 +4,8 @@ import Support
 /// Finds the hand-written iptables and nftables rules that block a daemon. gotunnelctl does not change those: it cannot know
 /// where they are saved.
 ///
-/// It reads the rules, and so knows only common matches. It serves where no packet can be traced instead: for a port that is
-/// dialled from outside, and for the traffic of pods at `init` and `join`, before there are any.
+/// The rules are parsed, so only common matches are understood. That is the fallback where no packet can be traced: for a port
+/// that is dialled from outside, and for the traffic of pods at `init` and `join`, before there are any.
 package enum PlainFirewall {
     package struct Block: Sendable, Equatable {
         /// Continues "the firewall's".
@@ -22,7 +22,7 @@ package enum PlainFirewall {
         var nft: String
     }
 
-    /// It needs root.
+    /// Needs root.
     /// - Parameter uplink: the interface on which links arrive.
     package static func blocks(of needs: FirewallNeeds, uplink: String?) async -> [Block] {
         guard needs != FirewallNeeds() else { return [] }

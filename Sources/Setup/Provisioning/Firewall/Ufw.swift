@@ -90,7 +90,7 @@ struct Ufw: HostFirewall {
 
     @discardableResult
     private func run(_ words: String) async throws -> String {
-        // Its messages are translated.
+        // Force the C locale, because ufw translates its messages.
         try await Subprocess.output(of: ["env", "LC_ALL=C", "LANGUAGE=C", "ufw"] + words.split(separator: " ").map(String.init))
     }
 }

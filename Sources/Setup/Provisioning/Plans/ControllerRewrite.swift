@@ -3,7 +3,7 @@
 package struct ControllerRewrite: Sendable {
     package let configuration: String
     package let record: String
-    /// They write both files.
+    /// The steps that write both files.
     package let steps: [Step]
 
     package init(_ existing: Installation, record: SetupRecord, addresses: ControllerAddresses) throws {

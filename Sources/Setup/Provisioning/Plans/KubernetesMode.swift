@@ -35,7 +35,7 @@ package struct KubernetesMode: Sendable, Equatable {
 }
 
 extension SetupRecord {
-    /// Its parts are stored one by one, as earlier versions expect `podNetwork`.
+    /// The mode's parts are stored as separate fields, because earlier versions expect `podNetwork`.
     package var mode: KubernetesMode {
         get {
             var mode = KubernetesMode(podNetwork: podNetwork, nodeNetwork: nodeNetwork, hasEgress: lacksEgress != true)

@@ -60,13 +60,13 @@ package enum Step: Sendable {
 /// What became of a step.
 package enum Outcome: Sendable, Equatable {
     case done
-    /// It has waited for something, and changed nothing.
+    /// The step waited for a condition, and changed nothing.
     case verified
     /// There was nothing to do.
     case unchanged
-    /// It was left undone for the given reason, and the command continues.
+    /// The step was skipped for the given reason, and the command continues.
     case skipped(String)
-    /// It would be done, but this is a dry run.
+    /// The step would have run, but this is a dry run.
     case planned
 }
 

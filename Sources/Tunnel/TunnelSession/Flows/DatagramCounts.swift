@@ -1,13 +1,13 @@
 /// Why a datagram was dropped. Each raw value is a metric label value.
 package enum DatagramDrop: String, Sendable, CaseIterable {
-    /// It came faster than the link, or a flow that is still opening, could take it.
+    /// Datagrams arrived faster than the link, or a flow that is still opening, could take them.
     case queueFull = "queue_full"
-    /// It waited too long for the link.
+    /// The datagram waited too long for the link.
     case stale
-    /// It exceeded the client's bandwidth limit.
+    /// The datagram exceeded the client's bandwidth limit.
     case rateLimit = "rate_limit"
     case tooLarge = "too_large"
-    /// Its flow was refused or had ended.
+    /// The datagram's flow was refused or had ended.
     case noFlow = "no_flow"
     /// A UDP socket's buffer was full, or its destination unreachable.
     case socket

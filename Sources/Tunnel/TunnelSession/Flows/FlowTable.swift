@@ -4,7 +4,7 @@ import TunnelWire
 /// Why a session ended a flow by itself. Each raw value is a metric label value.
 package enum FlowEnd: String, Sendable, CaseIterable {
     case idle
-    /// It made room for new flows.
+    /// The flow was ended to make room for new ones.
     case evicted
     /// The session resumed with a process that has no flows.
     case unsupported
@@ -82,8 +82,8 @@ struct FlowTable: Sendable {
 
     /// The flows that make room for new ones: a sixteenth at a time, which spreads the cost of sorting.
     ///
-    /// They are taken from the end that opened more, and there from the hosts that have most, least recently used first. A flood
-    /// of new flows thus displaces its own.
+    /// Victims come from the end that opened more flows, and there from the hosts with the most flows, least recently used first.
+    /// A flood of new flows thus displaces its own.
     func victims() -> [StreamID] {
         let isOwn = self.entries.values.count(where: \.isOwn) * 2 > self.count
         let newestFirst = self.entries.filter { $1.isOwn == isOwn }.sorted {

@@ -4,9 +4,9 @@ import TunnelWire
 
 /// Everything that a session needs to continue in another process. The peer sees only a lost link and a resume.
 ///
-/// It omits state that belongs to a link or a clock: heartbeats, due ACKs, the scheduling order and rate limits.
+/// State that belongs to a link or a clock is omitted: heartbeats, due ACKs, the scheduling order and rate limits.
 ///
-/// It also omits **the bytes not yet written to the sockets**. A stream's `outstanding` counts the bytes delivered by `data`
+/// Also omitted are **the bytes not yet written to the sockets**. A stream's `outstanding` counts the bytes delivered by `data`
 /// events and not reported by `consumed`. The code that freezes the session separately saves those that the kernel has not
 /// accepted (the *tail*). After the thaw the driver
 /// 1. at once reports `outstanding` minus the tail's length as `consumed`, since the kernel accepted those bytes unreported;

@@ -2,7 +2,7 @@ import Support
 
 /// Decides when the dialer of a session opens its lane, and when it closes it. Sans-IO.
 ///
-/// It is asked only when packets pass, so an idle session needs no timer.
+/// The plan is consulted only when packets pass, so an idle session needs no timer.
 package struct LanePlan: Sendable {
     private enum State: Sendable {
         /// Can transition to: dialling.

@@ -3,8 +3,8 @@ import TunnelWire
 
 /// Tells from the readings of a busy link what it carries, and what keeps it from carrying more. Sans-IO.
 ///
-/// It only observes. A reading shows a state that TCP enters and leaves many times a second, so each rule asks in what share of
-/// the last few seconds the state was found.
+/// The meter only observes. A reading shows a state that TCP enters and leaves many times a second, so each rule asks in what
+/// share of the last few seconds the state was found.
 package struct LinkMeter {
     /// The time between two readings.
     private struct Step {

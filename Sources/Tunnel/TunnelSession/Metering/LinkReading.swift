@@ -8,7 +8,7 @@ package struct LinkReading: Sendable {
     package var received: Int = 0
     /// Only segments with data count.
     package var segments: Int = 0
-    /// Those that proved needless do not count.
+    /// Spurious retransmissions do not count.
     package var retransmissions: Int = 0
     /// TCP's smoothed and shortest.
     package var roundTrip: Duration = .zero
@@ -30,7 +30,7 @@ package struct LinkReading: Sendable {
 }
 
 extension Session {
-    /// Its part of a reading. Mutating for the same reason as `upkeep`.
+    /// The session's part of a reading. Mutating for the same reason as `upkeep`.
     package mutating func reading(now: Instant) -> LinkReading {
         var reading = LinkReading(time: now)
         reading.received = Int(truncatingIfNeeded: self.received &+ self.unsequencedBytes.received)

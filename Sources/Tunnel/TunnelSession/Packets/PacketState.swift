@@ -4,16 +4,16 @@ import TunnelWire
 
 /// Why a packet of the node network was dropped. Each raw value is a metric label value.
 package enum PacketDrop: String, Sendable, CaseIterable {
-    /// It came faster than the link could take it.
+    /// Packets arrived faster than the link could take them.
     case queueFull = "queue_full"
-    /// It waited too long for the link.
+    /// The packet waited too long for the link.
     case stale
-    /// It exceeded the client's bandwidth limit.
+    /// The packet exceeded the client's bandwidth limit.
     case rateLimit = "rate_limit"
     case malformed
-    /// Its source or destination is not allowed.
+    /// The packet's source or destination is not allowed.
     case forbidden
-    /// Its destination is unknown or offline.
+    /// The packet's destination is unknown or offline.
     case noRoute = "no_route"
     /// The TUN device did not take it.
     case device

@@ -39,7 +39,7 @@ final class DatagramPoller {
     }
 
     func remove(_ socket: CInt) {
-        // It fails if the descriptor is closed, which has removed it from the set.
+        // `epoll_ctl` fails if the descriptor is closed, which has already removed it from the set.
         if self.readers.removeValue(forKey: socket) != nil { try? control(self.epoll, EPOLL_CTL_DEL, socket, 0) }
     }
 
@@ -81,7 +81,7 @@ private final class Watcher: Sendable {
         try control(self.epoll, EPOLL_CTL_ADD, descriptor, Self.once)
     }
 
-    // It fails if the descriptor is closed, which has removed it from the set.
+    // `epoll_ctl` fails if the descriptor is closed, which has already removed it from the set.
     func rearm(_ descriptor: CInt) { try? control(self.epoll, EPOLL_CTL_MOD, descriptor, Self.once) }
 
     func remove(_ descriptor: CInt) { self.wakers.withLock { $0[descriptor] = nil } }

@@ -29,7 +29,7 @@ extension Flow {
 /// A flow's connected socket. UDP has no handshake that would tell which address of a name works, so until the target has
 /// answered, "port unreachable" moves the flow on to the next one.
 private final class FlowSocket {
-    /// It is nil after `close`.
+    /// Nil after `close`.
     var flow: Flow?
     var onOtherSender: ((ByteBuffer, SocketAddress) -> Void)?
     private var socket: UDPSocket?

@@ -12,7 +12,8 @@ protocol FlowCarrier: AnyObject {
 
 /// The local end of a UDP flow: the datagrams between one source and one destination. Bound to its event loop.
 ///
-/// It has no socket of its own. A listener, a dialer or a relay feeds it through `send`, and takes what arrives through `output`.
+/// A flow has no socket of its own. A listener, a dialer or a relay feeds it through `send`, and takes what arrives through
+/// `output`.
 package final class Flow: LocalEnd {
     package var transport: TransportProtocol { .udp }
     package var lease: AnyObject?

@@ -7,7 +7,7 @@ import Support
 /// dials count one by one, and afterwards only one dial at a time tries the password.
 struct PasswordBackoff: Sendable {
     private struct Refusals {
-        /// This includes the password.
+        /// Including the password.
         var proxy: ProxyURL
         var error: HandshakeError
         var count: Int

@@ -78,7 +78,7 @@ package final class DialledConnection {
             self.report?(.ready)
         case .failed(let error): self.fail(error)
         case .activated(let context):
-            // It fails only on a channel that is closed.
+            // Adding handlers fails only on a closed channel.
             try? context.pipeline.syncOperations.addHandlers(OriginHandler(), EntryHandler(server: self.server))
             context.fireChannelActive()
             self.report.take()?(.taken)

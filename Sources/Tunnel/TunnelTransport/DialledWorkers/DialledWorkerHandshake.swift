@@ -4,7 +4,8 @@ import TunnelWire
 
 /// What precedes TLS on a connection that a server has made to a worker. Sans-IO; docs/protocol.md has the messages.
 ///
-/// It only keeps strangers from getting a client's HELLO and PROOF. The link's own handshake follows, with the usual roles.
+/// This handshake only keeps strangers from getting a client's HELLO and PROOF. The link's own handshake follows, with the usual
+/// roles.
 ///
 /// The proofs are padded to more than a full-sized packet in each direction. A path MTU black hole then fails this handshake, which
 /// the server can repeat with smaller packets, and not the link.

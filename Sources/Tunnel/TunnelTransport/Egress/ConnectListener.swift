@@ -47,7 +47,7 @@ package struct ConnectListener: Sendable {
         return descriptor
     }
 
-    // It fails only if it is closed already.
+    // Fails only if the channel is already closed.
     package func close() async { try? await self.channel.close().get() }
 }
 

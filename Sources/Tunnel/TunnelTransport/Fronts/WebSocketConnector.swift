@@ -47,7 +47,7 @@ package struct WebSocketConnector: LinkConnector {
     private func upgrade(_ path: String, _ request: ConnectorRequest) -> EventLoopFuture<any Channel> {
         self.base.connect(request).flatMapErrorThrowing { error in
             var error = HandshakeError(connecting: error)
-            // It is the front that refuses, which does not show that the server and its sessions are gone.
+            // The refusal comes from the front, so it does not show that the server and its sessions are gone.
             error.isConnectionRefused = false
             throw error
         }.flatMap { channel in

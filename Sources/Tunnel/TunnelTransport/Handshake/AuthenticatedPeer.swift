@@ -7,7 +7,7 @@ package struct AuthenticatedPeer: Sendable {
     package var hello: Hello
     /// The client token or cluster secret it used; nil with a certificate.
     package var token: VerifiedToken?
-    /// Its address, for logs and status.
+    /// The dialer's address, for logs and status.
     package var address: String
     let transcript: HandshakeTranscript
     let resumeProof: HandshakeProof?

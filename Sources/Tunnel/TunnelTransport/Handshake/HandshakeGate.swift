@@ -5,7 +5,7 @@ import NIOCore
 ///
 /// Idle connections cannot exhaust the slots: a new connection evicts the one that has gone longest without a ClientHello.
 ///
-/// This is the thread-safe wrapper of `PendingHandshakes`.
+/// A thread-safe wrapper of `PendingHandshakes`.
 package final class HandshakeGate: Sendable {
     /// Not the standard library's Mutex, which Thread Sanitizer does not understand.
     private let pending: NIOLockedValueBox<PendingHandshakes>

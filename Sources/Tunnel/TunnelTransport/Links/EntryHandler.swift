@@ -30,7 +30,7 @@ final class EntryHandler: ChannelInboundHandler, RemovableChannelHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         let reader = ClientHelloReader { [channel = context.channel] in self.place(channel, by: $0) }
-        // It fails only on a channel that is closed.
+        // Adding a handler fails only on a closed channel.
         try? context.pipeline.syncOperations.addHandler(reader)
         self.enterGate(context)
     }

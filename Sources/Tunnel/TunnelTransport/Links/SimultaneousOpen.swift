@@ -2,8 +2,8 @@ import NIOCore
 
 /// A TCP connection that both ends dial at once (RFC 9293, section 3.5), so that each NAT takes the other's SYN for a reply.
 ///
-/// It leaves from the port of a link with a server. That server knows the port's public address, which most NATs then use for any
-/// destination (RFC 5382, REQ-1).
+/// The connection uses the source port of a link with a server. That server knows the port's public address, which most NATs then
+/// use for any destination (RFC 5382, REQ-1).
 package struct SimultaneousOpen: LinkConnector {
     /// Time for three SYNs.
     package static let timeout: TimeAmount = .seconds(4)

@@ -92,7 +92,7 @@ struct ConnectionEstimator {
     /// A link that has not been full for this long, and for a whole round, is idle or stalled.
     private static let idleTime: Duration = .milliseconds(250)
 
-    /// Its start, TCP's counts by then, and its minimum length.
+    /// The current round: its start, TCP's counters at that time, and its minimum length.
     private var round: (began: Instant, before: TCPSample, length: Duration)?
     private var lastFull: Instant?
 

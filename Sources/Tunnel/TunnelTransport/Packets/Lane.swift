@@ -28,7 +28,7 @@ final class Lane {
     private let metrics: PacketMetrics = .shared
     private var connection: Connection?
     private var plan: LanePlan
-    /// It outlasts a connection: an edge on the main link can arrive before the lane's WELCOME.
+    /// Kept across the lane's connections, because an edge of a move can arrive on the main link before the lane's WELCOME.
     private var resequencer = Resequencer()
     private var chargedBytes: Int = 0
     private var moves: UInt64 = 0

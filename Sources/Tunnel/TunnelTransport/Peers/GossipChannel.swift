@@ -4,8 +4,8 @@ import TunnelWire
 
 /// Fragments and reassembles cluster messages on one data session. Sans-IO.
 ///
-/// It has its own flow control, so that a long message cannot monopolise the session: at most ``ClusterLimits/gossipWindow``
-/// bytes are in flight, and the rest waits here while other frames pass.
+/// The channel has its own flow control, so that a long message cannot monopolise the session: at most
+/// ``ClusterLimits/gossipWindow`` bytes are in flight, and the rest waits here while other frames pass.
 package struct GossipChannel: Sendable {
     private var queue: Deque<ByteBuffer> = []
     /// For each fragment in `queue`, whether it ends its message.

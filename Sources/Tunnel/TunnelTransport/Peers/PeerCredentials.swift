@@ -78,6 +78,6 @@ package enum PeerCredential: Equatable, Sendable {
 }
 
 extension AuthenticatedPeer {
-    /// This has a meaning only if the dialer is a server.
+    /// Meaningful only if the dialer is a server.
     package var peerCredential: PeerCredential { self.token.map { .secret($0.key) } ?? .certificate(self.certificate?.trust) }
 }

@@ -25,7 +25,7 @@ package enum PeerLinkEnd: Equatable, Sendable, CustomStringConvertible {
 /// Receives the messages of a control link. Called on its event loop.
 package protocol PeerLinkOwner: AnyObject {
     func link(_ link: PeerLink, received message: ByteBuffer)
-    /// It is not called after `close`.
+    /// Not called after `close`.
     func link(_ link: PeerLink, ended end: PeerLinkEnd)
 }
 

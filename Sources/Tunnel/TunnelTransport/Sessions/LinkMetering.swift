@@ -67,7 +67,7 @@ final class LinkMetering {
 }
 
 extension SessionDriver {
-    /// These cover the last ten minutes. A direction that has not been busy is nil.
+    /// The measurements of the last ten minutes; nil for a direction that has not been busy.
     package var measurements: (sent: PathMeasurement?, received: PathMeasurement?) {
         self.metering?.history.measurements(at: .now()) ?? (nil, nil)
     }

@@ -3,7 +3,7 @@ import Support
 /// How far the other end of a session has come with a live upgrade. Pure.
 enum PeerUpgrade {
     case none
-    /// It has closed its link, and said that it will return.
+    /// The peer has closed its link, and said that it will return.
     case announced
     /// The new process has a link, which may not be ready for packets yet.
     case settling(until: Instant)

@@ -38,8 +38,8 @@ package struct HeartbeatReport: Equatable, Sendable {
 
 /// Runs one `Session`: moves bytes between its link and its streams' sockets, and manages its timers.
 ///
-/// It makes no protocol decisions: it reports events to the session and carries out the results. Everything is on one event loop,
-/// so nothing here blocks or hops.
+/// The driver makes no protocol decisions: it reports events to the session and carries out the results. Everything is on one
+/// event loop, so nothing here blocks or hops.
 package final class SessionDriver {
     package let environment: TransportEnvironment
     package weak var delegate: (any SessionDelegate)?

@@ -15,8 +15,8 @@ protocol StreamSocketOwner: AnyObject {
 
 /// The local connection of one stream: the last handler of its channel.
 ///
-/// It reads only on demand, forwards what arrives, and reports how many delivered bytes the kernel has accepted. Bound to the
-/// session's event loop.
+/// The handler reads only on demand, forwards what arrives, and reports how many delivered bytes the kernel has accepted. Bound
+/// to the session's event loop.
 package final class StreamSocket: ChannelInboundHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
@@ -236,7 +236,7 @@ package final class StreamSocket: ChannelInboundHandler {
             for bytes in self.unsent.pieces { context.write(self.wrapOutboundOut(bytes), promise: nil) }
             context.flush()
             guard self.context != nil else { return }
-            // It fails only on a channel that is closed, which buffers nothing.
+            // `getOption` fails only on a closed channel, which buffers nothing.
             let buffered = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
             let takenByChannel = max(0, self.unreported - taken - buffered)
             self.unsent.drop(takenByChannel)
@@ -320,7 +320,7 @@ package final class StreamSocket: ChannelInboundHandler {
 
     private func abortIfStuck() {
         guard let context = self.context, self.unreported > 0 else { return }
-        // It fails only on a channel that is closed, which buffers nothing.
+        // `getOption` fails only on a closed channel, which buffers nothing.
         let waiting = { (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
         let before = (self.unreported, waiting())
         context.eventLoop.assumeIsolated().scheduleTask(in: Self.stallTimeout) {

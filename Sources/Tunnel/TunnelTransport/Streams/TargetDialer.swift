@@ -11,7 +11,7 @@ final class TargetDialer {
 
     private let eventLoop: any EventLoop
     private let allocator: StreamReadAllocator
-    /// This takes sockets that are already connected.
+    /// The bootstrap for sockets that are already connected.
     private lazy var adopter = self.bootstrap { _ in }
 
     init(eventLoop: any EventLoop, allocator: StreamReadAllocator) {

@@ -65,7 +65,7 @@ package struct HandoffKind: RawRepresentable, Hashable, Sendable, CustomStringCo
 
 package struct HandoffRecord: Equatable, Sendable {
     package var kind: HandoffKind
-    /// It has at most 1 MiB.
+    /// At most 1 MiB.
     package var payload: ByteBuffer
 
     package init(_ kind: HandoffKind, _ payload: ByteBuffer) {
@@ -78,11 +78,11 @@ package struct HandoffRecord: Equatable, Sendable {
 package enum HandoffError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The magic number is wrong.
     case notAHandoff
-    /// It is intact, but in a format that this program does not read.
+    /// The handoff is intact, but in a format that this program does not read.
     case otherFormat(UInt16, software: String)
     /// A checksum is wrong.
     case damaged(at: UInt64)
-    /// It ends before its last record does.
+    /// The handoff ends before its last record is complete.
     case truncated(at: UInt64)
     /// A record of an unknown kind that is not optional.
     case unknownRecord(HandoffKind, at: UInt64, software: String)

@@ -3,7 +3,7 @@ package struct IPv4Header: Equatable {
     package static let length: Int = 20
     private static let checksumOffset: Int = 10
 
-    /// This includes the options.
+    /// Including the options.
     package var headerLength: Int = Self.length
     package var typeOfService: UInt8 = 0
     package var totalLength: Int

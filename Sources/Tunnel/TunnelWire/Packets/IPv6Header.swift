@@ -12,7 +12,7 @@ package struct IPv6Header: Equatable {
     private var hopLimit: UInt8 = 64
     let source: IPv6Address
     let destination: IPv6Address
-    /// This includes the extension headers.
+    /// Including the extension headers.
     private(set) var headerLength: Int = Self.length
     /// What follows those. In any fragment but the first, it is only the sender's word.
     private(set) var transport: IPProtocol

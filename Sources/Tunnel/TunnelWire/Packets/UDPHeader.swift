@@ -5,7 +5,7 @@ package struct UDPHeader: Equatable {
 
     package var sourcePort: UInt16
     package var destinationPort: UInt16
-    /// This covers the header and the data.
+    /// The length of the header and the data.
     package var totalLength: Int
     /// Zero if there is none.
     package var checksum: UInt16 = 0

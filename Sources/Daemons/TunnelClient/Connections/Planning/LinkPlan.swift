@@ -100,7 +100,7 @@ struct LinkPlan: Sendable {
     /// Sessions that have a link and whose server takes new streams.
     var hotLinks: Int { self.sessions.values.count(where: \.isHot) }
 
-    /// Those that count towards `links`. A degraded one does not, so another server is dialled.
+    /// The hot links that count towards `links`. A degraded link does not count, so that another server is dialled.
     var fullLinks: Int { self.sessions.values.count { $0.isHot && !$0.isDegraded } }
 
     /// Every known endpoint rejected this client's credentials on its last attempt, and none ever accepted them.

@@ -30,7 +30,7 @@ struct ResumePlan: Sendable {
         var isShared = false
         /// The new addresses of its name, if that has moved.
         var moved: [Endpoint] = []
-        /// Its other addresses.
+        /// The server's other addresses.
         var aliases: [Endpoint] = []
         /// The addresses of linked servers that can forward a link.
         var detours: [Endpoint] = []
