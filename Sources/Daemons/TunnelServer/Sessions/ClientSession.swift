@@ -248,14 +248,10 @@ final class ClientSession: SessionDelegate {
         self.driver.send(.services(Services(announcements)))
     }
 
-    /// A client before 0.7.0 keeps no address that the server does not announce, even one that works.
-    var forgetsLinkAddress: Bool { Version.parts(of: self.software).version.contains(/\b0\.[1-6]\./) }
-
     func announcePeers() {
         let servers: ServerList = self.dependencies.servers
         let peers: Peers = self.routing.details.place?.nodeIP == nil ? servers.peers : servers.peersOnLAN
-        self.driver.send(
-            .peers(servers.addingLinkAddress(to: peers, over: self.driver.socketAddresses, always: self.forgetsLinkAddress)))
+        self.driver.send(.peers(servers.addingNextPort(to: peers, over: self.driver.socketAddresses)))
     }
 
     /// Asks the client to use another server for its new streams.

@@ -59,21 +59,16 @@ final class ServerList: Sendable {
 
     /// A client may dial this machine at an address that is not advertised, as in its LAN or over a VPN. Before the port changes,
     /// such a client is told that address with the new port.
-    /// - Parameters:
-    ///   - ends: of the client's link.
-    ///   - always: a private address is added also while no change is due.
-    func addingLinkAddress(
-        to peers: Peers, over ends: (local: SocketAddress, remote: SocketAddress)?, always: Bool
-    ) -> Peers {
+    /// - Parameter ends: of the client's link.
+    func addingNextPort(to peers: Peers, over ends: (local: SocketAddress, remote: SocketAddress)?) -> Peers {
         func address(_ end: SocketAddress?) -> IPAddress? { end?.ipAddress.flatMap { IPAddress($0)?.unmapped } }
-        guard let local = address(ends?.local), let remote = address(ends?.remote), let own = peers.servers.first,
-            !own.addresses.isEmpty, let present = ends?.local.port.map({ UInt16(clamping: $0) })
+        guard let port = self.nextPort.withLock({ $0 }), let local = address(ends?.local), let remote = address(ends?.remote),
+            let own = peers.servers.first, !own.addresses.isEmpty, Int(port) != ends?.local.port
         else { return peers }
-        let port: UInt16 = self.nextPort.withLock { $0 } ?? present
         // Behind a port forward or a front, the client has dialled another address than the link's.
         let isForwarded: Bool = local.isLoopback || (local.isPrivate && !remote.isPrivate)
         let link = PeerAddress(host: "\(local)", port: port)
-        guard port != present || (always && local.isPrivate), !isForwarded, !own.addresses.contains(link) else { return peers }
+        guard !isForwarded, !own.addresses.contains(link) else { return peers }
         var extended: Peers = peers
         extended.servers[0] = PeerServer(name: own.name, addresses: own.addresses.prefix(Limits.peerAddresses - 1) + [link])
         return extended

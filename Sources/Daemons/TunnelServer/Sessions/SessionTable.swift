@@ -138,12 +138,7 @@ final class SessionTable: LinkHost {
         self.names.add(session)
         self.names.review(session.name, linking: session)
         session.announceServices()
-        if session.forgetsLinkAddress {
-            // The link's address is known only once the caller has attached it.
-            self.environment.eventLoop.assumeIsolated().execute { [weak session] in session?.announcePeers() }
-        } else {
-            session.announcePeers()
-        }
+        session.announcePeers()
         self.directory.challengeOtherInstances(of: session.name, installation: session.installation, instance: session.instance)
         return .begin(driver, id: session.id, secret: session.secret)
     }
