@@ -1,8 +1,11 @@
 """The guards that restart a service, with a real systemd. The lab runs the real k3s."""
 
+import socket
+
 import pytest
 from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import wait_for
+from tunnelkit.namespaces import network_namespace
 
 from support.processes import new_world
 from support.sandbox import installed_machine
@@ -78,6 +81,19 @@ def test_a_linked_worker_gets_its_configuration_back(world, debs):
         assert [file.read_text() for file in files] == before
         assert not w1.path("/etc/gotunnel/secrets/proxy-password").exists()
         wait_for("it is linked again", lambda: w1.ctl("status")["ready"])
+
+
+def test_a_server_that_does_not_start_gets_its_configuration_back(world, debs):
+    """Another program has the same port at another address, which no check can tell from the server's own use of it."""
+    with installed_machine(world, debs, "c1", C1, "server") as c1:
+        with network_namespace("c1"):
+            other = socket.create_server(("127.0.0.1", 17000))
+        c1.ctl("init", "--advertise", C1, "--listen", f"{C1}:17000")
+        with other:
+            failed = attempt(c1, "readdress", "--listen", "0.0.0.0:17000")
+        assert failed.returncode == 69, failed
+        assert "the earlier configuration was put back" in failed.stderr
+        wait_for("it works again", lambda: c1.ctl("status")["ready"])
 
 
 def test_readdress_waits_for_its_workers_and_says_how_to_go_back(world, debs):

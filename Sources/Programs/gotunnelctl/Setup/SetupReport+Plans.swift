@@ -65,16 +65,17 @@ extension SetupReport {
     }
 
     private func apply(_ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation) async throws {
-        let fallback: WorkerFallback? = await WorkerFallback(plan, over: existing)
+        let fallback: SetupFallback? = await SetupFallback(plan, over: existing)
         do {
             try await run(plan.steps(with: extra), on: existing.machine)
         } catch let error as SetupError {
             if let wayBack = plan.move?.wayBack, error.kind == .temporary, !"\(error)".contains(wayBack), error != .cancelled {
                 throw SetupError(error.kind, "\(error); or go back with \(wayBack)")
             }
-            guard let steps = try await fallback?.steps(), !steps.isEmpty else { throw error }
+            guard let fallback, case let steps = try await fallback.steps(), !steps.isEmpty else { throw error }
             try await run(steps, on: existing.machine)
-            throw SetupError(error.kind, "the earlier configuration was put back, because the new one got no link: \(error)")
+            throw SetupError(
+                error.kind, "the earlier configuration was put back, because the new one \(fallback.failure): \(error)")
         }
     }
 
