@@ -82,3 +82,16 @@ def test_an_agent_with_a_proxy_or_a_second_node_ip(world):
     # The device outlasts the daemon, and its address is no conflict.
     w1.stop()
     world.must("w1", "join")
+
+
+def test_a_server_of_another_k3s_cluster_gets_no_node_network(world):
+    world.host("c1", C1)
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    world.init("c1")
+    w1 = world.machine("w1", "client")
+    (w1.root / "var/lib/rancher/k3s/server/db").mkdir(parents=True)
+    invitation = world["c1"].invite("w1")
+    refused = world.type("w1", "join", invitation)
+    assert (refused.returncode, "add --no-node-network" in refused.stderr) == (78, True), refused
+    assert not w1.configuration.exists()
+    w1.set_up("join", invitation, "--no-node-network")

@@ -48,7 +48,13 @@ struct Agent: Sendable {
     /// Throws if the owner's settings are in the way, and returns warnings. It changes nothing.
     /// - Parameter address: nil without a link. Any address that no other interface has may then turn out to be that one.
     func check(address: NodeIP?, worker: String) throws -> [String] {
-        guard !self.isServer, self.readsFiles else { return [] }
+        guard !self.isServer else {
+            throw SetupError(
+                .configuration,
+                "this machine is a server of \(self.distribution) (it has \(self.dataDirectory)/server/db), whose overlay a worker's "
+                    + "node network would stop; add --no-node-network, or join it as a controller if it is one of this cluster")
+        }
+        guard self.readsFiles else { return [] }
         let current: AgentConfiguration = try self.configuration()
         let given: [IPAddress] = (current.kubeletNodeIPs + current.nodeIPs).compactMap { IPAddress($0.value) }
         // If the kernel does not answer, `setUp` finds the conflict.
