@@ -70,6 +70,24 @@ import Testing
         #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
     }
 
+    /// The default route is eth0's, by 192.168.1.1.
+    @Test(arguments: [("eth0", "192.168.1.1", false), ("eth0", "192.168.1.2", true), ("wg0", "10.8.0.1", true)])
+    mutating func aLinkThatTakesAVPNSaysNothingOfTheDefaultRoute(interface: String, gateway: String, entersTunnel: Bool) throws {
+        self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
+        self.machine.dial("10.0.0.11:17000")
+        self.machine.route("10.0.0.0/24", via: gateway, on: interface)
+        #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
+    }
+
+    @Test mutating func aNullRouteIsNoWayToANode() {
+        self.machine.assignment.hosts += ["10.1.0.7", "198.51.100.7", "192.0.2.7"].map(ip)
+        self.machine.route("10.1.0.0/16", via: "192.168.1.2")
+        self.machine.routes += ["10.0.0.0/8", "198.51.100.0/24"].map {
+            .init(destination: cidr($0), interfaces: [], gateways: [])
+        }
+        #expect(self.machine.list.ranges(.unreachableNodes) == ["10.0.0.11", "198.51.100.7"].map(cidr))
+    }
+
     @Test mutating func aLinkIsExemptByAddressAndPortTogether() {
         self.machine.assignment.lanHosts = [lanHost("10.0.0.0/16", 8_080)]
         self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "10.0.5.8:8080")

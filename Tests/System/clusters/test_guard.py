@@ -107,6 +107,59 @@ def test_machines_on_a_bridge_of_the_worker_are_not_its_business(office):
     assert leaked() == 0
 
 
+def test_a_null_route_keeps_no_pod_from_a_controller(office):
+    run("w1", "ip route add blackhole 10.0.0.0/8")
+    office.put_node("n1", "10.0.0.21")
+    wait_for("w1 has seen the route", lambda: "10.0.0.21" in run("w1", "ip route show table all"))
+    wait_for_answer("pod", INTERNAL["c1"], "c1")
+
+
+def test_kube_ovns_router_is_no_uplink(office):
+    office.cable("ovn0", w1="100.64.0.2", ovn="100.64.0.1")
+    run("ovn", "ip address add 10.16.0.5/32 dev lo", "ip route add default via 100.64.0.2")
+    run("w1", f"ip route add 10.16.0.0/16 via 100.64.0.1 src {office.node('w1')}")
+    serve("ovn", KUBELET_PORT)
+    wait_for("w1 has seen the device", lambda: "100.64.0.2" in run("w1", "nft list set inet gotunnel_nodes local_ip"))
+    assert ask("w1", "10.16.0.5", KUBELET_PORT) == f"ovn {office.node('w1')}"
+    assert ask("ovn", INTERNAL["c1"], TRANSFER_PORT) == f"c1 {office.node('w1')}"
+
+
+def test_a_node_still_calls_a_containers_port_at_the_workers_own_address(office):
+    office.ip("router", f"link add name office up type veth peer name branch netns {office.namespace('office')}")
+    run("router", "ip address add 10.9.0.2/30 dev office", "ip route add 10.0.0.0/24 via 10.9.0.1")
+    run("office", "ip link set branch up", "ip address add 10.9.0.1/30 dev branch", "ip route add 192.168.1.0/24 via 10.9.0.2")
+    run("c1", "ip route add 192.168.1.0/24 via 10.0.0.1")
+    run("w1", "sysctl -w net.ipv4.conf.all.rp_filter=2",
+        f"nft table ip port {{ chain in {{ type nat hook prerouting priority 0 ; ip daddr {HOME} dnat to 10.244.1.2 ; }} ; }}")
+    assert ask("c1", HOME, TRANSFER_PORT) == f"pod {INTERNAL['c1']}"
+
+
+@pytest.mark.needs("conntrack")
+def test_a_connection_to_a_service_stays_in_the_tunnel_when_conntrack_forgets_it(office):
+    allow(office)
+    run("w1", f"nft table ip svc {{ chain out {{ type nat hook output priority -100 ; ip daddr 10.96.0.5 dnat to {NAS} ; }} ; }}")
+    wait_for_answer("w1", "10.96.0.5", "nas")
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS}")
+    entered = count_packets("w1", "postrouting", f"oifname gotunnel0 ip daddr {NAS} tcp flags & psh == psh")
+    with connect("w1", "10.96.0.5", TRANSFER_PORT) as connection:
+        connection.recv(100)
+        run("w1", "conntrack -F")
+        connection.sendall(b"query")
+        wait_for("the segment leaves", lambda: leaked() or entered())
+    assert leaked() == 0
+
+
+def test_an_overlay_to_a_workers_wrong_internal_ip_is_carried(office):
+    """Cilium announces no address, and its device has no fixed source."""
+    office.put(kubeapi.NODES, kubeapi.node("w1", "198.51.100.11"))
+    wait_for("c1 knows the address", lambda: "198.51.100.11 :" in run("c1", "nft list ruleset"))
+    leaked = count_packets("internet", "prerouting", "udp dport 8472")
+    arrived = count_packets("w1", "prerouting", "iifname gotunnel0 udp dport 8472")
+    ask("c1", "198.51.100.11", 8472, socket.SOCK_DGRAM, timeout=0.2)
+    wait_for("it arrives", arrived)
+    assert leaked() == 0
+
+
 def test_a_vxlan_device_of_the_cni_sends_nothing_to_an_unknown_address(office):
     leaked = count_packets("router", "prerouting", "udp dport 8472")
     run("w1", f"ip link add flannel.1 type vxlan id 1 dstport 8472 local {HOME} remote 192.0.2.99")

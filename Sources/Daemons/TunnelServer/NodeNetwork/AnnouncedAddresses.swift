@@ -21,7 +21,7 @@ extension NodeTable {
         var announced: [IPAddress: IPAddress] = [:]
         for node in claimants {
             guard let target = tunnelAddress(of: node), self.owners[target] != nil else { continue }
-            for address in node.overlayAddresses where address.isRoutable && !input.range.contains(address) {
+            for address in input.overlayAddresses(of: node) where address.isRoutable && !input.range.contains(address) {
                 let isTaken: Bool = address.node.flatMap { self.owners[$0] } != nil || announced[address] != nil
                 guard !isTaken, holders[.address(address), default: node.name] == node.name else { continue }
                 announced[address] = target.ip
@@ -32,8 +32,14 @@ extension NodeTable {
 }
 
 extension NodeTable.Input {
+    /// A CNI that announces no address, such as Cilium, sends to the InternalIP. A worker's kubelet may report the wrong one.
+    fileprivate func overlayAddresses(of node: Node) -> [IPAddress] {
+        guard node.overlayAddresses.isEmpty, self.addresses[.worker(node.name)] != nil else { return node.overlayAddresses }
+        return [node.internalIPv4].compactMap(\.self)
+    }
+
     func announcesAnotherAddress(_ node: Node) -> Bool {
         let usual: IPAddress? = self.isHost(node) ? node.internalIPv4 : nil
-        return node.overlayAddresses.contains { $0 != usual && !self.range.contains($0) }
+        return self.overlayAddresses(of: node).contains { $0 != usual && !self.range.contains($0) }
     }
 }

@@ -7,10 +7,11 @@ struct HostFacts: Sendable, Equatable {
     /// A route that another program has made.
     struct OwnRoute: Sendable, Hashable {
         let destination: CIDR
-        /// Empty for a route such as `unreachable`.
         let interfaces: [String]
         let gateways: [IPAddress]
 
+        /// Whether it is a route such as `unreachable` or `blackhole`.
+        var isNull: Bool { self.interfaces.isEmpty }
         var leadsToPods: Bool { self.interfaces.contains(where: PodInterfaces.includes) }
     }
 
@@ -58,6 +59,22 @@ struct HostFacts: Sendable, Equatable {
     let otherRules: OtherRules
 
     var specificRoutes: [OwnRoute] { self.routes.filter { !$0.destination.isDefault } }
+
+    /// The specific routes that do not leave by the default routes' interfaces and gateways, such as a VPN's.
+    var routesBesideTheDefault: [OwnRoute] {
+        let defaults: [OwnRoute] = self.routes.filter(\.destination.isDefault)
+        let interfaces = Set(defaults.flatMap(\.interfaces))
+        let gateways = Set(defaults.flatMap(\.gateways))
+        return self.specificRoutes.filter {
+            $0.isNull || !interfaces.isSuperset(of: $0.interfaces) || !gateways.isSuperset(of: $0.gateways)
+        }
+    }
+
+    /// The machine's own addresses on the `outerInterfaces`. Sorted.
+    var outerAddresses: [CIDR] {
+        self.addresses.filter { self.outerInterfaces.contains(self.interfaceNames[$0.interface] ?? "") }
+            .map { CIDR($0.address) }.sorted(by: CIDR.precedes)
+    }
 
     var hasCilium: Bool { self.interfaceNames.values.contains(PodInterfaces.ciliumHost) }
 

@@ -6,6 +6,7 @@ enum PodInterfaces {
     private static let calico: [String] = ["cali*", "tunl0", "vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "wg-v6.cali"]
     private static let cilium: [String] = ["cilium_*", "lxc*"]
     private static let kubeRouter: [String] = ["kube-bridge", "tun-*"]
+    private static let kubeOVN: [String] = ["ovn0"]
     /// A CNI follows these with at least so many digits of a hash. LXC's `lxcbr0` or a VPN's `tun-de` only begin alike.
     private static let hashLengths: [String: Int] = ["cali": 1, "lxc": 12, "tun-": 7]
     /// The interfaces that lead only to this Node's pods.
@@ -14,7 +15,7 @@ enum PodInterfaces {
     /// Every Node of Cilium has this interface.
     static let ciliumHost = "cilium_host"
     /// As nftables matches them, so that a new pod needs no new rule.
-    static let patterns: [String] = [Self.flannel, Self.calico, Self.cilium, Self.kubeRouter].flatMap(\.self)
+    static let patterns: [String] = [Self.flannel, Self.calico, Self.cilium, Self.kubeRouter, Self.kubeOVN].flatMap(\.self)
     /// The interfaces that lead to pods on other Nodes.
     static let overlays: [String] = Self.patterns.filter { !Self.local.contains($0) }
 

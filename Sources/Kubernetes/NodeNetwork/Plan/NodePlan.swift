@@ -77,7 +77,7 @@ package struct NodePlan: Sendable {
 
     /// The parts of `node_cidr` to which the machine has routes of its own, as through a VPN. A CNI's routes are to single Nodes.
     var routedNetworks: [CIDR] {
-        self.facts.specificRoutes.filter { !$0.leadsToPods && !$0.interfaces.isEmpty }.map(\.destination).filter { network in
+        self.facts.specificRoutes.filter { !$0.leadsToPods && !$0.isNull }.map(\.destination).filter { network in
             network != CIDR(network.network) && self.claimedRanges.contains { $0 != network && $0.contains(network) }
         }
     }

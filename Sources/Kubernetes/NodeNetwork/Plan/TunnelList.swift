@@ -11,7 +11,8 @@ struct TunnelList: Sendable {
         case allNodes
         /// Further ports that only some Nodes admit.
         case someNodes
-        /// Only the default route would lead to these private addresses, so the other ports have nothing to lose.
+        /// Only the default route would lead to these private addresses, or a null route covers them, so the other ports have
+        /// nothing to lose.
         case unreachableNodes
         /// Nodes that are also this machine's gateways. Only packets whose source is already the node address enter the device.
         case routers
@@ -93,12 +94,13 @@ struct TunnelList: Sendable {
     /// A worker must not lose what it reached before it joined. The admitted ports enter the tunnel either way, so in doubt a Node
     /// counts as reachable: before the uplink has been up, and if a link is dialled at some Node's private address.
     private static func unreachable(among nodes: [IPAddress], _ plan: NodePlan) -> [IPAddress] {
+        let routes: [HostFacts.OwnRoute] = plan.facts.specificRoutes
+        let routed = RangeSet(routes.filter { !$0.isNull }.map(\.destination))
+        let nullRouted = RangeSet(routes.filter(\.isNull).map(\.destination))
         let privateHosts = Set(plan.assignment.hosts.filter(\.isPrivateOrUniqueLocal))
-        guard plan.facts.connectivity != .neverOnline, privateHosts.isDisjoint(with: plan.input.links.addresses) else {
-            return []
-        }
-        let routed = RangeSet(plan.facts.specificRoutes.map(\.destination))
-        return nodes.filter { privateHosts.contains($0) && !routed.contains($0) }
+        let isElsewhere: Bool =
+            plan.facts.connectivity != .neverOnline && privateHosts.isDisjoint(with: plan.input.links.addresses)
+        return nodes.filter { !routed.contains($0) && (nullRouted.contains($0) || (isElsewhere && privateHosts.contains($0))) }
     }
 
     /// A Node has a filter of its own, even if it lies in a listed range.
@@ -123,7 +125,8 @@ struct TunnelList: Sendable {
         let links: NodeInput.Links = plan.input.links
         let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
         let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
-        return links.proxies.isEmpty && arePrivate && links.addresses.contains(where: network.contains)
+        let detours = RangeSet(plan.facts.routesBesideTheDefault.map(\.destination))
+        return links.proxies.isEmpty && arePrivate && links.addresses.contains { network.contains($0) && !detours.contains($0) }
     }
 }
 

@@ -24,8 +24,18 @@ extension NodeRules {
         }
         // After DNAT and IPVS. Interception comes later, and replaces the mark for the apiserver.
         self.add(.init("output", .route, .output, priority: -95, self.linkOutputRules + entry))
-        self.add(.init("from_pods", .filter, .prerouting, priority: -95, replies + entry))
+        self.add(.init("from_pods", .filter, .prerouting, priority: -95, replies + self.each(self.publishedPortRules) + entry))
         for family in self.families where family.family == .ipv6 { self.addReversePath(from: family.listed) }
+    }
+
+    /// A Node may call a container's port at the worker's own LAN address. The replies are forwarded, and the routing rule for pods
+    /// would take them into the tunnel. The links' mark skips that rule.
+    private func publishedPortRules(_ family: Family) -> [Ruleset.Rule] {
+        let facts: HostFacts = family.plan.facts
+        let isCaptured: Bool = !family.list.ranges(.unreachableNodes).isEmpty
+        guard isCaptured, !facts.outerAddresses.isEmpty, facts.otherRules.rivalForLinkMark == nil else { return [] }
+        let called = Statement.answeredAt(.init("outer", family.family, ranges: facts.outerAddresses), isReply: true)
+        return [[.destination(in: family.hosts), called, .mark(0), .setMark(self.input.linkMark), .return]]
     }
 
     /// The chain `listed` marks a packet if it belongs in the tunnel. The guard runs it too.
@@ -34,15 +44,19 @@ extension NodeRules {
         // A connection keeps the way on which it began.
         var rules: [Ruleset.Rule] = self.each { family in [false, true].map { [.answeredAt(family.own, isReply: $0)] + belongs } }
         rules.append([.established, .return])
-        // Conntrack takes a connection for new that is older than itself, such as the SSH session in which join runs.
+        // Conntrack takes a connection for new that is older than itself, such as the SSH session in which join runs. One to a
+        // Service has only now got its endpoint, and so has no way to keep.
+        rules.append([.destinationNAT, .goto("listed_new")])
         rules.append([.ownPacket, .transport(.tcp), .tcpAcknowledgement, .return])
-        rules += self.linksDependencies.map { $0 + [.return] }
+        self.add(.init("listed", rules + [[.goto("listed_new")]]))
+
+        rules = self.linksDependencies.map { $0 + [.return] }
         // A neighbour that routes through this machine keeps its way, because it may use only Services.
         for interface in self.outerInterfaces {
             rules += Statement.withoutDNAT.map { [.inputInterface(interface), $0, .return] }
         }
         rules += self.each { Self.matches(of: $0) { $0.way == .tunnel } }.map { $0 + belongs }
-        self.add(.init("listed", rules))
+        self.add(.init("listed_new", rules))
     }
 
     /// Each rule matches a part of an entry of the list.
