@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import Support
 import Testing
 import TunnelSession
 import TunnelTransport
@@ -58,6 +59,35 @@ import TunnelWire
         self.forward(by: decision)
         #expect(self.device.runs.isEmpty)
         #expect(self.routes.peer.runs + self.routes.worker.runs == [[packet()]])
+    }
+
+    /// The sender has the address 1. The worker at 2 is offline, and the address 3 is unknown.
+    private struct PartialRoutes: PacketRoutes {
+        let sender = Recorder()
+
+        func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
+            guard packet.destination != .ipv4(3) else { return .drop(.forbidden) }
+            return .worker(packet.destination == .ipv4(1) ? "sender" : "offline", mayRelay: origin != .peer)
+        }
+        func link(toWorker name: String) -> (any PacketLink)? { name == "sender" ? self.sender : nil }
+        func link(toServer name: ServerName) -> (any PacketLink)? { nil }
+        func carriers(of worker: String) -> [ServerName] { [] }
+    }
+
+    @Test(arguments: [2, 3] as [NodeAddress]) func aWorkerIsToldOnceOfWhatCannotBeDelivered(node: NodeAddress) throws {
+        let routes = PartialRoutes()
+        let packets = PacketSwitch(loop: 0, routes: routes, device: self.device)
+        packets.forward([packet(to: node)], from: .peer)
+        #expect(routes.sender.runs.isEmpty)
+        for _ in 0..<3 { packets.forward([packet(to: node)], from: .worker(1)) }
+        #expect(routes.sender.runs == [[try #require(PairSignal.unreachable.packet(from: node, to: 1))]])
+    }
+
+    @Test func aDeadEndIsForgotten() {
+        var deadEnds = DeadEnds()
+        let start = Instant(nanoseconds: 0)
+        deadEnds.add(self.device, for: 2, now: start)
+        #expect([29, 30].map { deadEnds.includes(self.device, for: 2, now: start + .seconds($0)) } == [true, false])
     }
 
     @Test func anotherLoopGetsPacketsInOrderAndOnlySoMany() async throws {

@@ -39,6 +39,21 @@ import TunnelWire
         #expect(device.runs == [[packets[1]], [packets[0]]])
     }
 
+    @Test func aServerThatCannotReachANodeComesLastForIt() throws {
+        let servers = [Recorder(), Recorder()]
+        let worker = WorkerSwitch(device: Recorder())
+        (worker.address, worker.carriers) = (1, servers.map { ($0, []) })
+        let usual = try #require(worker.link(for: packet()))
+        let forOther = worker.link(for: packet(to: 3))
+        let other = try #require(servers.first { $0 !== usual })
+        let report = try #require(PairSignal.unreachable.packet(from: 2, to: 1))
+        worker.receive([report], through: usual)
+        #expect(worker.link(for: packet()) === other && worker.carrier(for: packet()) === other)
+        #expect(worker.link(for: packet(to: 3)) === forOther)
+        worker.receive([report], through: other)
+        #expect(worker.link(for: packet()) === usual)
+    }
+
     @Test func ipv6AvoidsALinkToAnOlderVersion() throws {
         let (direct, server) = (Recorder(), Recorder())
         direct.takesIPv6 = false

@@ -36,7 +36,7 @@ extension [Packet] {
 /// The best of the links that it has been offered.
 struct LinkChoice {
     private let packet: Packet
-    private let now: Instant = .now
+    let now: Instant = .now
     private var best: (link: any PacketLink, path: PacketPath)?
 
     init(for packet: Packet) { self.packet = packet }

@@ -45,6 +45,7 @@ package final class PacketSwitch {
     private let index: Int
     private let routes: any PacketRoutes
     private let device: any PacketSink
+    private var notices = DeadEndNotices()
 
     package init(loop index: Int, routes: any PacketRoutes, device: any PacketSink) {
         self.index = index
@@ -57,7 +58,9 @@ package final class PacketSwitch {
     package func forward(_ packets: [Packet], from origin: Origin) -> Int? {
         var common: Int?
         packets.forEachRun { first, run, isLast in
-            let loop: Int = self.forward(run, by: self.routes.route(first, from: origin), isLast: isLast)
+            let decision: Decision = self.routes.route(first, from: origin)
+            if case .drop = decision, case .worker(let worker) = origin { self.reportDeadEnd(of: first, to: worker) }
+            let loop: Int = self.forward(run, by: decision, isLast: isLast)
             if common == nil {
                 common = loop
             } else if common != loop {
@@ -110,6 +113,21 @@ package final class PacketSwitch {
             }
             takesLAN = mayUseDevice && !choice.isLinked
         }
-        if takesLAN, !choice.isPeerRestarting { self.device.write(run) } else { choice.send(run, isLast: isLast) }
+        if takesLAN, !choice.isPeerRestarting { return self.device.write(run) }
+        choice.send(run, isLast: isLast)
+        // What a peer has relayed says nothing about this server's other ways. A report is not relayed either, and so causes none.
+        if case .worker(_, mayRelay: false, _) = delivery { return }
+        if !choice.isLinked, !choice.isPeerRestarting, let sender = first.source.node(among: [:]) {
+            self.reportDeadEnd(of: first, to: sender)
+        }
+    }
+
+    /// Tells a worker that this server cannot deliver its packet, so that it tries another.
+    private func reportDeadEnd(of packet: Packet, to sender: NodeAddress) {
+        guard let node = packet.destination.node(among: [:]), self.notices.admit(to: sender, about: node, now: .now),
+            let report = PairSignal.unreachable.packet(from: node, to: sender),
+            case .worker(let name, _, _) = self.routes.route(report, from: .worker(node))
+        else { return }
+        _ = self.forward([report], by: .worker(name, mayRelay: false), isLast: true)
     }
 }

@@ -52,6 +52,7 @@ package final class WorkerSwitch {
     /// Sees the packets that go to the device.
     package var monitor: ((Packet) -> Void)?
     private var traffic: [NodeAddress: Traffic] = [:]
+    private var deadEnds = DeadEnds()
     private var heldSince: Instant?
     private var nextHold: Instant = .distantPast
     private var held = HeldPackets()
@@ -97,7 +98,11 @@ package final class WorkerSwitch {
     /// The link with a server that the packet would take without a direct link.
     package func carrier(for packet: Packet) -> (any PacketLink)? {
         var choice = LinkChoice(for: packet)
-        for (link, _) in self.carriers { choice.offer(link, isDirect: false) }
+        let node: NodeAddress = packet.destination.node(among: self.ipv6Hosts) ?? 0
+        for (link, _) in self.carriers where !self.deadEnds.includes(link, for: node, now: choice.now) {
+            choice.offer(link, isDirect: false)
+        }
+        if !choice.isReady { for (link, _) in self.carriers { choice.offer(link, isDirect: false) } }
         return choice.link
     }
 
@@ -107,8 +112,12 @@ package final class WorkerSwitch {
         if case .chosen(let link)? = direct { choice.offer(link, isDirect: true) }
         if choice.isReady { return (choice, false) }
         let hasFailedOver: Bool = choice.link != nil
-        for (link, own) in self.carriers { choice.offer(link, isDirect: own.contains(node)) }
+        for (link, own) in self.carriers where !self.deadEnds.includes(link, for: node, now: choice.now) {
+            choice.offer(link, isDirect: own.contains(node))
+        }
         if case .fallback(let link)? = direct, !choice.isReady { choice.offer(link, isDirect: true) }
+        // The Node may have been away for only a moment.
+        if !choice.isReady { for (link, own) in self.carriers { choice.offer(link, isDirect: own.contains(node)) } }
         return (choice, hasFailedOver)
     }
 
@@ -116,8 +125,12 @@ package final class WorkerSwitch {
 
     /// - Parameters:
     ///   - worker: the other end of a direct link, which may send only from its own addresses; nil for a server.
+    ///   - server: the link by which they have come, unless it is a direct one.
     ///   - onSignal: in place of the property, for a direct link.
-    package func receive(_ packets: [Packet], from worker: NodeAddress? = nil, onSignal: ((PairSignal) -> Void)? = nil) {
+    package func receive(
+        _ packets: [Packet], from worker: NodeAddress? = nil, through server: (any PacketLink)? = nil,
+        onSignal: ((PairSignal) -> Void)? = nil
+    ) {
         packets.forEachRun { first, run, _ in
             let sender: NodeAddress? = first.source.node(among: self.ipv6Hosts)
             // The machine forwards packets, so any other destination would open its own network to the sender.
@@ -128,7 +141,13 @@ package final class WorkerSwitch {
             self.deliver(run.filter { !$0.isSignal }[...], from: sender, isRelayed: worker == nil)
             guard let sender else { return }
             for signal in run.compactMap(PairSignal.init) {
-                if worker == nil { self.onSignal?(signal, sender) } else { onSignal?(signal) }
+                if signal == .unreachable {
+                    if let server { self.deadEnds.add(server, for: sender, now: .now) }
+                } else if worker == nil {
+                    self.onSignal?(signal, sender)
+                } else {
+                    onSignal?(signal)
+                }
             }
         }
     }

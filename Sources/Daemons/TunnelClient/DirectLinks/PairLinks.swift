@@ -140,7 +140,7 @@ final class PairLinks {
         case .preferred:
             session?.preferredBy.insert(.otherWorker)
             self.linksChanged()
-        case .offer, .answer, .start: break
+        case .offer, .answer, .start, .unreachable: break
         }
     }
 

@@ -59,7 +59,9 @@ final class ClientPackets {
         self.carriers = agreeing.map(\.0)
         self.workerSwitch.carriers = agreeing.map { ($0, $1.own) }
         self.workerSwitch.gateways.links = self.gateways(among: connections)
-        for (session, _) in reports { session.onPackets = { [weak workerSwitch] in workerSwitch?.receive($0) } }
+        for (session, _) in reports {
+            session.onPackets = { [weak workerSwitch, weak session] in workerSwitch?.receive($0, through: session) }
+        }
         self.linksChanged()
     }
 

@@ -13,6 +13,8 @@ package enum PairSignal: Equatable, Sendable {
     case offer(port: UInt16)
     case answer(port: UInt16)
     case start(port: UInt16)
+    /// A server sends this one, in the name of a Node to which it cannot deliver the worker's packets.
+    case unreachable
 
     package func packet(from source: NodeAddress, to destination: NodeAddress) -> Packet? {
         var payload = ByteBuffer(repeating: 0, count: OffloadHeader.length + IPv4Header.length)
@@ -23,6 +25,7 @@ package enum PairSignal: Equatable, Sendable {
         case .offer(let port): payload.writeMultipleIntegers(UInt8(4), port)
         case .answer(let port): payload.writeMultipleIntegers(UInt8(5), port)
         case .start(let port): payload.writeMultipleIntegers(UInt8(6), port)
+        case .unreachable: payload.writeInteger(UInt8(7))
         }
         let header = IPv4Header(
             .pairSignal, from: source, to: destination, totalLength: payload.readableBytes - OffloadHeader.length)
@@ -43,6 +46,7 @@ package enum PairSignal: Equatable, Sendable {
             case 4: body.readInteger().map(Self.offer)
             case 5: body.readInteger().map(Self.answer)
             case 6: body.readInteger().map(Self.start)
+            case 7: .unreachable
             default: nil
             }
         guard let signal else { return nil }
