@@ -53,7 +53,9 @@ final class SessionPaths {
         var answer: Introductions = self.nodes.introducer.update { table in
             let cluster = IntroductionTable.Cluster(
                 isEnabled: self.isEnabled, records: self.access.enrolment.records, nodes: self.nodes.current,
-                mayConnect: { policy.mayConnect(client: $0).isAllowed })
+                mayConnect: {
+                    policy.mayConnect(client: $0).isAllowed && !self.access.split.current.revokedElsewhere.contains($0)
+                })
             return table.answer(
                 self.report, of: self.client, key: isEnrolled ? cluster.records.worker(self.client)?.key : nil, in: cluster)
         }

@@ -44,8 +44,9 @@ struct Leave: MachineCommand {
         let extra: ExtraSteps
         if existing.role == .server {
             plan = try LeavePlan(controller: existing, status: await status(of: existing), force: force)
-            extra =
-                plan.sparesKubernetes ? ExtraSteps() : try await ControllerSteps.leave(existing, isLast: plan.isLastController)
+            // A controller that is forced to leave may only believe that it is the last, as after a reverted snapshot.
+            let isLast: Bool = plan.isLastController && !force
+            extra = plan.sparesKubernetes ? ExtraSteps() : try await ControllerSteps.leave(existing, isLast: isLast)
             if options.consent.canAsk, !options.report.dryRun,
                 let warning = plan.warning(dependants: await dependants(of: existing))
             {
