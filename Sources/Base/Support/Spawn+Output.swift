@@ -1,6 +1,18 @@
 import Glibc
+import Synchronization
 
 extension Spawn {
+    /// The programs for whose output a task is waiting.
+    private static let running = Mutex<Set<pid_t>>([])
+
+    /// Call before execve(2), which ends those tasks. Nobody would then stop or reap their programs.
+    package static func endRunningPrograms() {
+        for process in Self.running.withLock({ $0 }) {
+            kill(-process, SIGKILL)
+            waitpid(process, nil, 0)
+        }
+    }
+
     /// Runs a program and returns its standard output, whatever its exit code. It needs no file system to write to.
     ///
     /// Nil if it cannot be started. Also nil after `timeout`, more than `limit` bytes or a cancellation, which kill it.
@@ -16,6 +28,8 @@ extension Spawn {
         close(ends[1])
         close(nowhere)
         guard let process else { return nil }
+        Self.running.withLock { _ = $0.insert(process) }
+        defer { Self.running.withLock { _ = $0.remove(process) } }
         let output: [UInt8]? = await Self.read(ends[0], limit: limit, until: .now + timeout)
         kill(-process, SIGKILL)
         // A task of its own still pauses when this one is cancelled.

@@ -165,6 +165,7 @@ final class UpgradeCoordinator: AdminLifecycle {
         self.supervisor.extendTimeout(by: Self.takeoverTimeout)
         let kept = handoff.connections + handoff.listeners.map(\.descriptor) + [handoff.file.descriptor]
         for descriptor in kept where isRead { _ = fcntl(descriptor, F_SETFD, 0) }
+        Spawn.endRunningPrograms()
         let failure = NextProgram(self.setup).execute(environment: environment)
         throw SystemCallFailure("execve \(self.setup.program)", failure)
     }

@@ -38,8 +38,8 @@ final class DirectLinks {
     var links: [NodeAddress: PairLinks] = [:]
     /// What the links have carried since `takeBytes`, as far as they have been asked.
     var bytes: (sent: UInt64, received: UInt64) = (0, 0)
-    /// The servers' answer to `lookUp`.
-    private(set) var resolution: Introductions.Resolution?
+    /// From the servers' latest answers. A lookup that is repeated before its end was reported gets no new answer.
+    private var resolutions: [Introductions.Resolution] = []
     private(set) var scope = DialScope()
     /// The latest that the servers were sent.
     private(set) var report: PathReport?
@@ -70,6 +70,8 @@ final class DirectLinks {
         self.metrics = metrics
     }
 
+    /// The servers' answer to `lookUp`.
+    var resolution: Introductions.Resolution? { self.resolutions.first { $0.lookup == self.table.lookup } }
     var now: Instant { .now }
     var workerSwitch: WorkerSwitch { self.packets.workerSwitch }
     private var isActive: Bool { self.table.isEnabled && self.servers.settings.allowsDirectLinks }
@@ -94,7 +96,7 @@ final class DirectLinks {
         if self.servers.hasIntroducer { self.file.confirm() }
         self.table.own = self.workerSwitch.address ?? 0
         self.table.apply(answers, now: self.now)
-        self.resolution = answers.compactMap(\.resolution).first { $0.lookup == self.table.lookup }
+        self.resolutions = answers.compactMap(\.resolution)
         self.reconcile()
         self.signal.notify()
     }

@@ -60,7 +60,7 @@ final class HolePuncher {
         self.after(Self.duration) {
             guard let pending = self.attempts[address], !pending.isDialling, let pair = self.host.table.pairs[address], !pair.isUp
             else { return }
-            self.fail(address, "it does not answer the offer, and may run a version before 0.5.0")
+            self.fail(address, "it has not answered the offer")
         }
     }
 
