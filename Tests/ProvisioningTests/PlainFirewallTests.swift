@@ -21,6 +21,16 @@ import Testing
         #expect(self.isBlocked(iptables: "*filter\n:INPUT DROP [0:0]\n:own - [0:0]\n-A INPUT \(rules)\nCOMMIT\n") == blocks)
     }
 
+    /// Oracle Cloud's images accept NTP's replies, which might be an overlay's packets.
+    @Test(arguments: [("", "the overlay on"), ("-A INPUT -p udp -m udp --sport 123 -j ACCEPT\n", "the kubelet's port on")])
+    func aRuleThatClosesTheDeviceIsNamedOnce(exception: String, traffic: String) {
+        let rules = "*filter\n:INPUT ACCEPT [0:0]\n\(exception)-A INPUT -j REJECT\nCOMMIT\n"
+        var needs = FirewallNeeds()
+        needs.nodeNetwork = .client
+        let blocks = PlainFirewall.blocks(of: needs, uplink: "eth0", iptables: rules, nft: "")
+        #expect(blocks.map(\.message) == ["iptables rule \"-A INPUT -j REJECT\" blocks \(traffic) gotunnel0"])
+    }
+
     @Test(arguments: [
         ("iif \"lo\" accept", true), ("tcp dport { 22, 17000 } counter accept", false), ("udp dport 17000 accept", true),
         ("ct state vmap { invalid : drop, established : accept }", true), ("iifname vmap { \"eth0\" : jump own }", false),

@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import Netlink
 
@@ -27,6 +28,8 @@ extension TraceReport.Obstacle {
             self.init("forwarding is off on \(input.name)", remedy: "set the sysctl net.ipv4.ip_forward to 1 there")
         } else if isRefused, back?.isLocal ?? false {
             self.init("its source is also that machine's own address", remedy: "find \(packet.source) in ip address there")
+        } else if isRefused, let detour = Self(divertingFrom: packet.source, Route.Flow(), interfaces: interfaces) {
+            self.init("rp_filter drops it, because \(detour.cause)", remedy: detour.remedy)
         } else if isRefused, back?.interface != input.index {
             let way: String = back?.interface.flatMap { interfaces[$0] }.map { "leads by \($0.name)" } ?? "is missing"
             self.init(
@@ -37,5 +40,22 @@ extension TraceReport.Obstacle {
         } else {
             self.init("routing discards it", remedy: "see \(command) there")
         }
+    }
+
+    /// Nil unless the default route of another table, as of a VPN's exit node, hides the main table's route to the address.
+    init?(divertingFrom address: IPAddress, _ flow: Route.Flow, interfaces: [UInt32: Interface]) {
+        func isSpecific(_ route: Route) -> Bool { route.destination.length > 1 }
+        // A lookup that fails is no evidence.
+        guard let taken = try? Route.lookUp(address, flow, showsEntry: true), taken.table != Route.mainTable, !isSpecific(taken),
+            let routes = try? Route.all(in: Route.mainTable, AddressFamily(address), where: { $0.destination.contains(address) }),
+            let hidden = routes.filter(isSpecific).max(by: { $0.destination.length < $1.destination.length }),
+            let wrong = taken.interface.flatMap({ interfaces[$0]?.name }),
+            let right = hidden.interface.flatMap({ interfaces[$0]?.name }), wrong != right
+        else { return nil }
+        self.init(
+            "the default route of table \(taken.table) takes \(address) to \(wrong), and hides the route to \(hidden.destination) "
+                + "by \(right)",
+            remedy: "exempt the cluster's ranges in the program that owns \(wrong), or as in "
+                + "ip route add throw \(hidden.destination) table \(taken.table)")
     }
 }

@@ -73,7 +73,14 @@ package actor Trace {
         _ fate: Journey.Fate, _ text: ObstacleText, _ interfaces: [UInt32: Interface], _ earlier: [LegacyName: [LegacyTable.Drop]]
     ) async -> TraceReport.Obstacle? {
         switch fate {
-        case .passed: return nil
+        case .passed:
+            let packet: TraceEvent.Packet = text.packet
+            // The lookup has no source, so it counts only if the packet has really left that way.
+            let flow = Route.Flow(mark: packet.mark)
+            guard let output = packet.outputInterface, (try? Route.lookUp(packet.destination, flow))?.interface == output else {
+                return nil
+            }
+            return TraceReport.Obstacle(divertingFrom: packet.destination, flow, interfaces: interfaces)
         case .unrouted: return TraceReport.Obstacle(unrouted: text.packet, interfaces: interfaces)
         case .vanished(let hook): return ObstacleText.vanished(in: hook)
         case .dropped(let rule), .taken(let rule):

@@ -10,7 +10,7 @@ from tunnelkit.hosts import KUBELET_PORT
 
 from clusters.office import INTERNAL, NAS
 
-from .site import NFS, PODS, stops
+from .site import NFS, PODS, WEB, stops
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "iptables-nft", "iptables-legacy")]
 CLOSE_KUBELET = f"nft 'table ip wall {{ chain in {{ type filter hook input priority 0; tcp dport {KUBELET_PORT} drop; }}; }}'"
@@ -58,6 +58,16 @@ def test_the_kernels_routing_is_named(site, machine, change, undo, cause):
     with site.changed(machine, change, undo):
         found = stops(site.problems())
     assert [(name, text.partition(";")[0]) for name, text in found] == [(machine, cause)]
+
+
+@pytest.mark.long
+def test_a_vpns_table_that_hides_the_pods_routes_is_named_and_its_remedy_works(site):
+    vpn = ("ip link add vpn up type bridge; ip route add default dev vpn table 52; "
+           f"ip route add throw {PODS['w2']}.0/24 table 52; ip rule add priority 5270 to 10.244.0.0/16 lookup 52")
+    with site.changed("w2", vpn, "ip rule delete priority 5270; ip route flush table 52; ip link delete vpn"):
+        line = next(line for line in site.problems() if f"table 52 takes {PODS['c1']}.2 to vpn" in line)
+        site.shell("w2", re.search(r"ip route add throw \S+ table 52", line)[0])
+        assert site.connects("pod-c1", f"{PODS['w2']}.2", WEB)
 
 
 def test_a_network_that_drops_the_overlay_is_named(site):

@@ -82,7 +82,7 @@ def test_proxy_protocol_needs_a_listed_front(site):
     pytest.param("alpn gotunnel/1", "ssl verify none", "if a front ends TLS", id="alpn-to-tls"),
     pytest.param("alpn gotunnel/1", "", "if a front ends TLS", id="alpn-to-plain"),
     pytest.param("", "ssl verify none", "if a front ends TLS", id="to-tls"),
-    pytest.param("", "", "if a front ends TLS", id="to-plain"),
+    pytest.param("", "", "Its certificate is issued by", id="to-plain"),
 ])
 def test_haproxy_that_ends_tls_is_named_as_the_cause(site, bind, server, reason):
     site.start_servers()

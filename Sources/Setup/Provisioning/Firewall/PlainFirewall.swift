@@ -39,10 +39,12 @@ package enum PlainFirewall {
             !$0.name.hasPrefix("inet gotunnel")
                 && ($0.name != iptables.name || !iptables.chains.values.contains { !$0.rules.isEmpty })
         }
-        return Self.traffic(of: needs, uplink: uplink).compactMap { need in
+        let blocks: [Block] = Self.traffic(of: needs, uplink: uplink).compactMap { need in
             Self.block(of: need, in: iptables, isIptables: true)
                 ?? others.lazy.compactMap { Self.block(of: need, in: $0, isIptables: false) }.first
         }
+        var remedies: Set<String> = []
+        return blocks.filter { remedies.insert($0.remedy).inserted }
     }
 
     private static func block(of need: Need, in table: FilterTable, isIptables: Bool) -> Block? {
@@ -71,12 +73,12 @@ package enum PlainFirewall {
                     nft: "tcp dport \(port)"))
         }
         if let mark = needs.mark, let text = needs.markText {
+            // kube-router and Calico add bits to the upper half.
+            let mask: String = "0x" + String(mark | 0xFFFF, radix: 16)
             traffic.append(
                 Need(
                     name: "the pods' intercepted connections", packets: [.init(port: 6_443, mark: mark)],
-                    iptables: "-m mark --mark \(text)",
-                    // kube-router and Calico add bits to the upper half.
-                    nft: "meta mark & 0x\(String(mark | 0xFFFF, radix: 16)) == \(text)"))
+                    iptables: "-m mark --mark \(text)/\(mask)", nft: "meta mark & \(mask) == \(text)"))
         }
         guard needs.nodeNetwork != nil else { return traffic }
         let overlays: [FilterTable.Packet] = [("udp", 8_472), ("udp", 4_789), ("udp", 6_081), ("ipencap", 0)].map {
@@ -84,6 +86,7 @@ package enum PlainFirewall {
         }
         let inbound: [(String, [FilterTable.Packet])] = [
             ("the overlay on", overlays),
+            ("the kubelet's port on", [.init(input: device, port: 10_250)]),
             ("forwarding from", [.init(hook: "forward", input: device, port: 10_250)]),
         ]
         traffic += inbound.map { Need(name: "\($0) \(device)", packets: $1, iptables: "-i \(device)", nft: "iifname \(device)") }

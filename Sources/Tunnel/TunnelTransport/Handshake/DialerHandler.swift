@@ -84,8 +84,7 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             return
         }
         guard agreed == TLSContext.applicationProtocol, let fingerprint = self.seen.value.fingerprint else {
-            let reason = "not a gotunnel server (ALPN mismatch): check the address and port; \(HandshakeError.frontHint)"
-            self.fail(context, HandshakeError(.tls, reason))
+            self.fail(context, .stranger(presenting: self.seen.value.leaf))
             return
         }
         guard self.setup.pins.accept(fingerprint) else {

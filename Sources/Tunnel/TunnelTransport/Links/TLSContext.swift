@@ -50,7 +50,7 @@ package struct TLSContext: Sendable {
         try self.factory.addHandlers(to: pipeline, serverName: names.serverName, extraProtocol: names.hint?.protocolName) {
             chain, verdict in
             guard let leaf = chain.first else { return verdict.succeed(false) }
-            seen.set(fingerprint: CertificateFingerprint(ofDER: leaf))
+            seen.set(leaf: leaf)
             self.verify(chain, of: .acceptor, seen: seen, verdict)
         }
     }
@@ -80,10 +80,12 @@ extension TLSIdentity {
 /// What the other end presented in the TLS handshake of one connection.
 final class SeenCertificate: Sendable {
     struct Content: Sendable {
-        var fingerprint: CertificateFingerprint?
+        /// In DER.
+        var leaf: [UInt8]?
         var verified: VerifiedCertificate?
         var refusal: CertificateRefusal?
 
+        var fingerprint: CertificateFingerprint? { self.leaf.map { CertificateFingerprint(ofDER: $0) } }
         var identity: CertificateIdentity? { self.verified?.identity }
     }
 
@@ -91,7 +93,7 @@ final class SeenCertificate: Sendable {
 
     var value: Content { self.content.withLockedValue { $0 } }
 
-    func set(fingerprint: CertificateFingerprint) { self.content.withLockedValue { $0.fingerprint = fingerprint } }
+    func set(leaf: [UInt8]) { self.content.withLockedValue { $0.leaf = leaf } }
     func set(verified: VerifiedCertificate) { self.content.withLockedValue { $0.verified = verified } }
     func set(refusal: CertificateRefusal) { self.content.withLockedValue { $0.refusal = refusal } }
 }
