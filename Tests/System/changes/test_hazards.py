@@ -91,7 +91,7 @@ def test_a_server_of_another_k3s_cluster_gets_no_node_network(world):
     w1 = world.machine("w1", "client")
     (w1.root / "var/lib/rancher/k3s/server/db").mkdir(parents=True)
     invitation = world["c1"].invite("w1")
-    refused = world.type("w1", "join", invitation)
+    refused = world.type("w1", "join", invitation, "--name", "w1")
     assert (refused.returncode, "add --no-node-network" in refused.stderr) == (78, True), refused
     assert not w1.configuration.exists()
     w1.set_up("join", invitation, "--no-node-network")

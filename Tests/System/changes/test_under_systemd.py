@@ -1,11 +1,8 @@
 """The guards that restart a service, with a real systemd. The lab runs the real k3s."""
 
-import socket
-
 import pytest
 from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import wait_for
-from tunnelkit.namespaces import network_namespace
 
 from support.processes import new_world
 from support.sandbox import installed_machine
@@ -86,11 +83,10 @@ def test_a_linked_worker_gets_its_configuration_back(world, debs):
 def test_a_server_that_does_not_start_gets_its_configuration_back(world, debs):
     """Another program has the same port at another address, which no check can tell from the server's own use of it."""
     with installed_machine(world, debs, "c1", C1, "server") as c1:
-        with network_namespace("c1"):
-            other = socket.create_server(("127.0.0.1", 17000))
+        c1.run("systemd-run", "python3", "-m", "http.server", "--bind", "127.0.0.1", "17000")
+        wait_for("it listens", lambda: "127.0.0.1:17000" in c1.attempt("ss", "-ltn").stdout)
         c1.ctl("init", "--advertise", C1, "--listen", f"{C1}:17000")
-        with other:
-            failed = attempt(c1, "readdress", "--listen", "0.0.0.0:17000")
+        failed = attempt(c1, "readdress", "--listen", "0.0.0.0:17000")
         assert failed.returncode == 69, failed
         assert "the earlier configuration was put back" in failed.stderr
         wait_for("it works again", lambda: c1.ctl("status")["ready"])
