@@ -19,17 +19,28 @@ struct FirewallSync: MachineCommand {
         for role in options.roles {
             let existing = try await options.inspect(role)
             guard existing.configuration != nil else { continue }
-            let path = existing.configurationPath
-            guard let settings = ConfigurationCheck(path: path, in: ConfigSource.configEnvironment(of: path)).settings else {
-                throw SetupError(.configuration, "\(path) is invalid; see gotunnelctl config check")
+            guard let needs = FirewallNeeds(ofConfigured: existing) else {
+                throw SetupError(.configuration, "\(existing.configurationPath) is invalid; see gotunnelctl config check")
             }
-            let needs = role == .server ? settings.server.map { FirewallNeeds($0) } : settings.client.map { FirewallNeeds($0) }
-            let steps = await HostFirewalls.steps(for: needs ?? FirewallNeeds(), of: existing)
+            let steps = await HostFirewalls.steps(for: needs, of: existing)
             try await report.run(steps, on: existing.machine)
         }
         try report.finish([
             report.summary.steps.isEmpty
                 ? "No daemon on this machine needs rules in ufw or firewalld." : "Check the result with gotunnelctl doctor."
         ])
+    }
+}
+
+extension FirewallNeeds {
+    /// Nil if the daemon's configuration is missing or invalid.
+    init?(ofConfigured existing: Installation) {
+        let path: String = existing.configurationPath
+        guard let settings = ConfigurationCheck(path: path, in: ConfigSource.configEnvironment(of: path)).settings else {
+            return nil
+        }
+        let needs: FirewallNeeds? =
+            existing.role == .server ? settings.server.map { FirewallNeeds($0) } : settings.client.map { FirewallNeeds($0) }
+        self = needs ?? FirewallNeeds()
     }
 }

@@ -66,6 +66,7 @@ extension SetupReport {
 
     private func apply(_ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation) async throws {
         let fallback: SetupFallback? = await SetupFallback(plan, over: existing)
+        let earlierNeeds: FirewallNeeds? = fallback == nil ? nil : FirewallNeeds(ofConfigured: existing)
         do {
             try await run(plan.steps(with: extra), on: existing.machine)
         } catch let error as SetupError {
@@ -73,7 +74,9 @@ extension SetupReport {
                 throw SetupError(error.kind, "\(error); or go back with \(wayBack)")
             }
             guard let fallback, case let steps = try await fallback.steps(), !steps.isEmpty else { throw error }
-            try await run(steps, on: existing.machine)
+            // The plan may have closed the earlier port.
+            let firewall: [Step] = if let earlierNeeds { await HostFirewalls.steps(for: earlierNeeds, of: existing) } else { [] }
+            try await run(firewall + steps, on: existing.machine)
             throw SetupError(
                 error.kind, "the earlier configuration was put back, because the new one \(fallback.failure): \(error)")
         }
