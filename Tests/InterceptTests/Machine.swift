@@ -34,6 +34,7 @@ struct Machine {
     var interfaceNames: [UInt32: String] = [:]
     var routes: [HostFacts.OwnRoute] = []
     var defaultRoute = HostFacts.DefaultRoute.present
+    var detouredLinks: Set<IPAddress> = []
     var connectivity = HostFacts.Connectivity.online
     var priorities = RulePriorities()
 
@@ -92,7 +93,7 @@ struct Machine {
             networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
             vxlanSenders: [],
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
-            connectivity: self.connectivity,
+            detouredLinks: self.detouredLinks, connectivity: self.connectivity,
             otherRules: .init(
                 priorities: self.priorities, overlaySources: [], overlayInterfaces: [], rivalForLinkMark: nil,
                 hasRivalForDeviceMark: false))

@@ -70,13 +70,12 @@ import Testing
         #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
     }
 
-    /// The default route is eth0's, by 192.168.1.1.
-    @Test(arguments: [("eth0", "192.168.1.1", false), ("eth0", "192.168.1.2", true), ("wg0", "10.8.0.1", true)])
-    mutating func aLinkThatTakesAVPNSaysNothingOfTheDefaultRoute(interface: String, gateway: String, entersTunnel: Bool) throws {
+    @Test mutating func aLinkThatTakesAVPNSaysNothingOfTheDefaultRoute() throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
         self.machine.dial("10.0.0.11:17000")
-        self.machine.route("10.0.0.0/24", via: gateway, on: interface)
-        #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
+        #expect(try self.lanEntry().way == .defaultRoute)
+        self.machine.detouredLinks = [ip("10.0.0.11")]
+        #expect(try self.lanEntry().way == .tunnel)
     }
 
     @Test mutating func aNullRouteIsNoWayToANode() {

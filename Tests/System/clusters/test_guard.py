@@ -107,6 +107,16 @@ def test_machines_on_a_bridge_of_the_worker_are_not_its_business(office):
     assert leaked() == 0
 
 
+def test_a_link_through_a_vpn_leaves_no_listed_host_to_the_default_route(world):
+    """The VPN has a default route too, which is not in use."""
+    lay_out(world, "c1")
+    world.cable("vpn", c1="10.8.0.1", w1="10.8.0.2")
+    run("w1", f"ip route add {INTERNAL['c1']} via 10.8.0.1", "ip route add default via 10.8.0.1 metric 600")
+    set_up(world, "c1", advertise=INTERNAL["c1"])
+    allow(world)
+    wait_for_answer("w1", NAS, "nas")
+
+
 def test_a_null_route_keeps_no_pod_from_a_controller(office):
     run("w1", "ip route add blackhole 10.0.0.0/8")
     office.put_node("n1", "10.0.0.21")

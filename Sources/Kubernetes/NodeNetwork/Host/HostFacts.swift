@@ -55,20 +55,12 @@ struct HostFacts: Sendable, Equatable {
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
+    /// The links' addresses to which the kernel takes another interface or gateway than to the internet, such as a VPN.
+    let detouredLinks: Set<IPAddress>
     let connectivity: Connectivity
     let otherRules: OtherRules
 
     var specificRoutes: [OwnRoute] { self.routes.filter { !$0.destination.isDefault } }
-
-    /// The specific routes that do not leave by the default routes' interfaces and gateways, such as a VPN's.
-    var routesBesideTheDefault: [OwnRoute] {
-        let defaults: [OwnRoute] = self.routes.filter(\.destination.isDefault)
-        let interfaces = Set(defaults.flatMap(\.interfaces))
-        let gateways = Set(defaults.flatMap(\.gateways))
-        return self.specificRoutes.filter {
-            $0.isNull || !interfaces.isSuperset(of: $0.interfaces) || !gateways.isSuperset(of: $0.gateways)
-        }
-    }
 
     /// The machine's own addresses on the `outerInterfaces`. Sorted.
     var outerAddresses: [CIDR] {
@@ -87,8 +79,8 @@ struct HostFacts: Sendable, Equatable {
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(), vxlanSenders: self.vxlanSenders,
-            routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute, connectivity: .offline,
-            otherRules: self.otherRules)
+            routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute,
+            detouredLinks: earlier.detouredLinks, connectivity: .offline, otherRules: self.otherRules)
     }
 }
 

@@ -125,8 +125,8 @@ struct TunnelList: Sendable {
         let links: NodeInput.Links = plan.input.links
         let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
         let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
-        let detours = RangeSet(plan.facts.routesBesideTheDefault.map(\.destination))
-        return links.proxies.isEmpty && arePrivate && links.addresses.contains { network.contains($0) && !detours.contains($0) }
+        guard links.proxies.isEmpty, arePrivate else { return false }
+        return links.addresses.contains { network.contains($0) && !plan.facts.detouredLinks.contains($0) }
     }
 }
 
