@@ -7,12 +7,12 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.lab import DIRECTORY, SPECS, kubectl, kubelab, wait_for
+from labkit.lab import DIRECTORY, SPECS, SPECS_ARE_GIVEN, kubectl, kubelab, wait_for
 
 from .stream import follow
 
 _LINES = [line for line in Path(__file__).with_name("specs.txt").read_text().splitlines() if not line.startswith("#")]
-ALL = [line[2:] for line in _LINES]
+ALL = [line[2:] for line in _LINES if SPECS_ARE_GIVEN or not line.startswith("+")]
 CORE = [line[2:] for line in _LINES if line.startswith("*")]
 
 SPEC_TIMEOUT = 1200
@@ -23,7 +23,7 @@ WIDTH = min(8, 2 * len(os.sched_getaffinity(0)))
 @dataclass(frozen=True)
 class Outcome:
     verdict: str
-    """passed, skipped or failed."""
+    """passed, skipped, failed, or absent from this e2e.test."""
     output: str
     pods: dict
     """The Node of each pod's name."""
@@ -37,15 +37,26 @@ def _is_serial(spec):
 def _verdict(result):
     if result.code == 0 and "Will run 1 of" in result.stdout:
         return "passed" if "-- 1 Passed" in result.stdout else "skipped"
-    return "failed"
+    return "absent" if "Will run 0 of" in result.stdout else "failed"
+
+
+def _focus(spec):
+    """Matches the words of the name, because releases add, move and rename the tags between them."""
+    tag = r"\[[^]]*\]"
+    gap = rf"(?:\s|{tag})"
+    words = re.sub(tag, " ", spec).split()
+    return rf"\]\s+{f'{gap}+'.join(map(re.escape, words))}{gap}*$"
 
 
 def _execute(spec):
+    registries = [f"KUBE_TEST_REPO_LIST={file}" for file in SPECS.glob("registries.yaml")]
+    # Ginkgo 2 still accepts these flags of Ginkgo 1.
     return kubelab(
-        "exec", "c1", "env", f"KUBE_TEST_REPO_LIST={SPECS}/registries.yaml", f"{SPECS}/e2e.test", "--provider=skeleton",
+        "exec", "c1", "env", *registries, f"{SPECS}/e2e.test", "--provider=skeleton",
         "--kubeconfig=/etc/kubernetes/admin.conf", "--host=https://10.0.0.11:6443", f"--repo-root={SPECS}/root",
         "--dump-logs-on-failure=false", "--ginkgo.noColor", "--ginkgo.v", "--ginkgo.noisySkippings=true",
-        rf"--ginkgo.focus={re.escape(spec)}\s*$", timeout=SPEC_TIMEOUT)
+        # A spec for one cloud can differ from the general one only by this tag.
+        r"--ginkgo.skip=\[Provider:", f"--ginkgo.focus={_focus(spec)}", timeout=SPEC_TIMEOUT)
 
 
 class Batch:

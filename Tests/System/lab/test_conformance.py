@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import pytest
 from labkit import tunnel
-from labkit.lab import kubectl, wait_for
+from labkit.lab import SPECS_ARE_GIVEN, kubectl, wait_for
 from labkit.probes import Probe
 
 from . import specs
@@ -71,6 +71,8 @@ def check(lab, batch, spec):
     placement, running = batch
     outcome = running.outcome(spec)
     used = set(outcome.pods.values())
+    if SPECS_ARE_GIVEN and outcome.verdict == "absent" and spec not in specs.CORE:
+        pytest.skip("the given e2e.test has no such spec")
     if spec == SKIPPED:
         assert (outcome.verdict, "#95565" in outcome.output) == ("skipped", True), "Kubernetes no longer skips it itself"
         return
@@ -88,6 +90,7 @@ def check(lab, batch, spec):
 
 
 @pytest.mark.labs(CONFORMANCE)
+@pytest.mark.skipif(SPECS_ARE_GIVEN, reason="only make-specs lets this spec run without a cloud")
 @pytest.mark.usefixtures("prepared")
 @pytest.mark.parametrize("nodes", [("w1", "w2"), ("n1", "c2")], ids=["relayed", "control-without-a-tunnel"])
 def test_esipp_fails_because_flannel_masquerades(lab, nodes):

@@ -19,7 +19,9 @@ SOURCES = Path(__file__).resolve().parents[3]
 KUBELAB = str(SOURCES / "cluster/lab/kubelab")
 DIRECTORY = Path(os.environ.get("KUBELAB_DIR", "/var/tmp/kubelab"))
 CACHE = Path(os.environ.get("KUBELAB_CACHE", "/var/tmp/kubelab-cache"))
-SPECS: Path = CACHE / "specs"
+SPECS_ARE_GIVEN = "KUBELAB_E2E" in os.environ
+SPECS: Path = DIRECTORY / "specs" if SPECS_ARE_GIVEN else CACHE / "specs"
+"""Where the hosts find e2e.test."""
 WORKERS = ("w1", "w2")
 ORDINARY_NODE = "n1"
 EXTRA_WORKERS: tuple[str, ...] = ("w3", "w4")
@@ -148,7 +150,7 @@ def temporary_objects(objects: Sequence[dict[str, Any]]) -> Iterator[None]:
     try:
         yield
     finally:
-        kubectl("delete", "-f", "-", stdin=manifest(objects))
+        kubectl("delete", "--ignore-not-found", "-f", "-", stdin=manifest(objects))
 
 
 def host_path(host: str, path: str) -> Path:
@@ -199,11 +201,29 @@ class CNI(Protocol):
 
 
 def given_programs(variable: str, *names: str) -> Path:
-    """The directory of a real CNI's programs, which the project neither downloads nor builds."""
+    """The directory of another project's programs, which the lab neither downloads nor builds."""
     directory = Path(os.environ.get(variable, "")).resolve()
     missing = [name for name in names if variable not in os.environ or not (directory / name).exists()]
     expect(not missing, f"set {variable} to a directory with {', '.join(missing)}; see cluster/lab/README.md")
     return directory
+
+
+def _source_of_specs() -> Path:
+    """A directory with e2e.test and its images."""
+    if SPECS_ARE_GIVEN:
+        directory = given_programs("KUBELAB_E2E", "e2e.test", "images")
+        expect(any(directory.glob("images/*.tar")), f"{directory}/images has no *.tar, and the lab cannot pull images")
+        return directory
+    check = subprocess.run([SOURCES / "cluster/lab/make-specs", "--check"], capture_output=True, text=True, check=False)
+    expect(check.returncode == 0, check.stderr)
+    return SPECS
+
+
+def _copy_specs(source: Path) -> None:
+    """The hosts see neither the checkout nor the machine's temporary directories."""
+    SPECS.mkdir()
+    found = [source / name for name in ("e2e.test", "registries.yaml", "root") if (source / name).exists()]
+    subprocess.run(["cp", "--recursive", "--dereference", *found, SPECS], check=True)
 
 
 @dataclass(frozen=True)
@@ -253,11 +273,11 @@ class Lab:
         os.environ["KUBELAB_DUAL_STACK"] = "yes" if self.is_dual_stack else ""
         images = self.cni.images() if self.cni else []
         if self.has_specs:
-            check = subprocess.run([SOURCES / "cluster/lab/make-specs", "--check"], capture_output=True, text=True, check=False)
-            expect(check.returncode == 0, check.stderr)
-            images += SPECS.glob("images/*.tar")
+            images += _source_of_specs().glob("images/*.tar")
         os.environ["KUBELAB_IMAGES"] = " ".join(map(str, images))
         kubelab("boot", timeout=600).output()
+        if self.has_specs and SPECS_ARE_GIVEN:
+            _copy_specs(_source_of_specs())
         if self.cni:
             for node in self.all_nodes:
                 self.cni.install(node)
