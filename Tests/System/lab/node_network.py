@@ -3,6 +3,7 @@
 import ipaddress
 import json
 
+import pytest
 from labkit import manual, probes
 from labkit.lab import ORDINARY_NODE, WORKERS, get, internal_ip, kubectl, kubelab, run, shell, wait_for
 
@@ -10,6 +11,13 @@ from . import workloads
 
 DEVICE = "gotunnel0"
 NODE_CIDR = ipaddress.ip_network("198.19.0.0/16")
+SILENCE = 1.5
+"""Seconds without an answer after which a packet counts as dropped."""
+PAIRS = [
+    pytest.param("n1", "c2", id="control-without-a-tunnel"),
+    *(pytest.param(near, far, id=f"{near}-{far}") for near, far in (("w1", "w2"), ("w1", "c2"), ("c2", "w1"), ("n1", "w1"))),
+]
+"""A caller's Node and an endpoint's, in the labs with three controllers and n1."""
 
 
 def prepare(lab):

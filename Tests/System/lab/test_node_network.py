@@ -11,13 +11,10 @@ from labkit.probes import Probe
 
 from . import node_network, podnet, workloads
 from .labs import CALICO, FLANNEL, KUBECONFIG, QUICK, REAL_CNIS
-from .node_network import NODE_CIDR, internal_ips, node_address
+from .node_network import NODE_CIDR, SILENCE, internal_ips, node_address
 from .podnet import PORT, TCP, UDP
 
 pytestmark = pytest.mark.labs(QUICK, CALICO, FLANNEL, KUBECONFIG)
-
-SILENCE = 1.5
-"""Seconds without an answer after which a packet counts as dropped."""
 
 SCRAPE = """
 token=$(cat /var/run/secrets/kubernetes.io/serviceaccount/token)
@@ -158,20 +155,10 @@ def test_closed_port_is_refused(lab, pods):
                 caller.recv(1)
 
 
-def _service_at(address, port):
-    """A Service with one endpoint, as a pod on the host's network makes it."""
-    metadata = {"name": f"host-{port}", "labels": {"kubernetes.io/service-name": f"host-{port}"}}
-    endpoints = {"addressType": "IPv4", "ports": [{"port": port}], "endpoints": [{"addresses": [address]}]}
-    return [
-        {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": [{"port": port}]}},
-        {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, **endpoints},
-    ]
-
-
 @pytest.mark.parametrize(("node", "port"), [("c1", 5473), ("w1", 9100)], ids=["typha", "node-exporter"])
 def test_service_with_an_endpoint_on_the_host_network(lab, pods, node, port):
     target = podnet.host(node, internal_ips()[node], port)
-    with temporary_objects(_service_at(target.address, port)):
+    with temporary_objects(workloads.service_at(target.address, port)):
         address = get("service", f"host-{port}")["spec"]["clusterIP"]
         for caller in [name for name in lab.all_nodes if (name in WORKERS) != (node in WORKERS)]:
             workloads.wait_for_endpoints(caller, lab.proxy_mode, [f"{target.address}:{port}"])

@@ -47,6 +47,16 @@ def create_services(lab):
     kubectl("apply", "--validate=false", "-f", "-", stdin=manifest([_service(node) for node in lab.all_nodes]))
 
 
+def service_at(address, port):
+    """A Service with one endpoint, as a pod on the host's network makes it."""
+    metadata = {"name": f"host-{port}", "labels": {"kubernetes.io/service-name": f"host-{port}"}}
+    endpoints = {"addressType": "IPv4", "ports": [{"port": port}], "endpoints": [{"addresses": [address]}]}
+    return [
+        {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": [{"port": port}]}},
+        {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, **endpoints},
+    ]
+
+
 def _kube_proxy_rules(node, mode):
     command = ["iptables-save", "-t", "nat"] if mode == "iptables" else ["nft", "list", "table", "ip", "kube-proxy"]
     return kubelab("exec", node, *command).stdout.replace(" . ", ":")
