@@ -41,7 +41,10 @@ struct DeadEndNotices {
     private var end: Instant = .distantPast
 
     mutating func admit(to worker: NodeAddress, about node: NodeAddress, now: Instant) -> Bool {
-        if now >= self.end { (self.sent, self.end) = ([], now + Self.interval) }
+        if now >= self.end {
+            self.sent = []
+            self.end = now + Self.interval
+        }
         return self.sent.count < Self.limit && self.sent.insert(Notice(worker: worker, node: node)).inserted
     }
 }
