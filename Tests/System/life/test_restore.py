@@ -55,7 +55,10 @@ def test_the_only_controller_goes_back_to_a_backup(world):
     world.must("c1", "revoke", "w1")
     said = refusal(world, "c1", file)
     assert "this machine is c1" in said
-    assert "the token in its backups stops working" in world.type("c1", "leave", "--force", "--dry-run").stderr
+    deletion = "the token in its backups stops working"
+    assert deletion in world.type("c1", "leave", "--dry-run").stderr
+    # After a reverted snapshot, it would only believe that it is the last.
+    assert deletion not in world.type("c1", "leave", "--force", "--dry-run").stderr
     give_up(world, "c1", advised(said, "to go back"))
     world.restore("c1", file)
     world.must("c1", *advised(said, "first, and"), "--yes")
