@@ -1,15 +1,18 @@
 """The guards that restart a service, with a real systemd. The lab runs the real k3s."""
 
 import pytest
+from labkit.lab import CACHE
 from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import wait_for
 
+from lab.neighbours import COPY_FIREWALLS
 from support.processes import new_world
 from support.sandbox import installed_machine
 
 pytestmark = [pytest.mark.root, pytest.mark.long, pytest.mark.needs("nft")]
 C1, W1 = "203.0.113.11", "203.0.113.21"
 FILE = "/etc/rancher/k3s/config.yaml.d/90-gotunnel.yaml"
+FIREWALLS = CACHE / "firewalls/files"
 # As k3s does, it is active for a while before it starts its kubelet, and exits if that fails.
 AGENT = f"""#!/usr/bin/python3
 import os, socket, time
@@ -90,6 +93,26 @@ def test_a_server_that_does_not_start_gets_its_configuration_back(world, debs):
         assert failed.returncode == 69, failed
         assert "the earlier configuration was put back" in failed.stderr
         wait_for("it works again", lambda: c1.ctl("status")["ready"])
+
+
+@pytest.mark.skipif(not FIREWALLS.exists(), reason="ufw is not unpacked; run scripts/setup kubernetes")
+def test_a_server_that_gets_its_configuration_back_gets_its_port_in_ufw_back(world, debs):
+    world.host("w1", W1)
+    with installed_machine(world, debs, "c1", C1, "server", "--bind", FIREWALLS) as c1:
+        c1.run("sh", "-ec", COPY_FIREWALLS + "ufw --force enable", "sh", FIREWALLS)
+        # A security policy could refuse the new port in the same way.
+        policy = c1.path("/etc/systemd/system/gotunnel-server.service.d/policy.conf")
+        policy.parent.mkdir(exist_ok=True)
+        policy.write_text("[Service]\nExecStartPre=+/bin/sh -c '! grep -q :8443 /etc/gotunnel/server.yaml'\n")
+        c1.run("systemctl", "daemon-reload")
+        c1.ctl("init", "--advertise", C1)
+        world.machine("w1", "client").set_up("join", c1.ctl("invite", "w1")["invitation"])
+        before = c1.run("ufw", "status")
+        assert "17000/tcp" in before
+        failed = attempt(c1, "readdress", "--advertise", f"{C1}:8443")
+        assert "the earlier configuration was put back" in failed.stderr, failed
+        assert c1.run("ufw", "status") == before
+        world.wait_for_links("w1", 1)
 
 
 def test_readdress_waits_for_its_workers_and_says_how_to_go_back(world, debs):

@@ -3,6 +3,7 @@
 import pytest
 from tunnelkit.hosts import ask, run, transfer_from
 
+from clusters import office
 from node_network.overlay import OFF, ON, add_overlay, check_every_pairing
 from node_network.world import LAN, SERVERS, WORKERS, DualStackWorld, NodeWorld
 from support.processes import new_world
@@ -24,6 +25,22 @@ def test_an_overlay_in_every_pairing(versions):
 @pytest.mark.since("0.4.0")
 def test_ipv6_beside_old_machines_and_an_upgrade_opens_no_port_to_it(versions):
     (check_ipv6_avoids_old_machines if versions.is_before_0_5 else check_old_machines_carry_ipv6)(versions)
+
+
+@pytest.mark.since("0.6.0")
+def test_an_old_worker_behind_a_balancer_is_told_no_private_address(versions, world):
+    """It would conclude that its default route leads to lan_hosts, and send to them unencrypted."""
+    balancer = "203.0.113.5"
+    office.lay_out(world, "c1")
+    world.host("office", balancer)
+    run("office", "nft table ip balancer {"
+        f" chain in {{ type nat hook prerouting priority 0 ; tcp dport 17000 dnat to {office.INTERNAL['c1']} ; }} ;"
+        " chain out { type nat hook postrouting priority 0 ; ct status dnat masquerade ; } ; }")
+    world.machine("w1", "client").programs = versions.old
+    office.set_up(world, "c1", advertise=balancer)
+    office.allow(world)
+    assert office.wait_for_answer("w1", office.NAS, "nas") == office.INTERNAL["c1"]
+    assert office.INTERNAL["c1"] not in (world["w1"].state / "servers.json").read_text()
 
 
 def check_old_machines_carry_ipv6(versions):

@@ -1,10 +1,14 @@
 """`doctor NAME`, `doctor --nodes`, and what a server may ask of a worker."""
 
 import json
+import os
+import signal
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
-from tunnelkit.commands import wait_for
+from tunnelkit.commands import attempt, wait_for
 from tunnelkit.hosts import TRANSFER_PORT, count_packets
 
 from support.doctor import sections
@@ -108,4 +112,19 @@ def test_an_offline_worker_is_described_by_its_last_report(site):
             report, ending = site.problems("w2")
     assert "when last online, it reported: no server offers this service" in report
     assert "Its link went silent" in ending
+    site.wait_until_well()
+
+
+@pytest.mark.long
+def test_a_live_upgrade_leaves_no_process_of_a_diagnosis(site):
+    client = site.world.children.process("w1").pid
+    # The diagnosis waits for its own dials, which gives the test time to stop it.
+    drop_dials = "nft 'table ip slow { chain out { type filter hook output priority 0 ; tcp flags == syn drop ; } ; }'"
+    with ThreadPoolExecutor() as pool:
+        with site.changed("w1", drop_dials, "nft delete table ip slow"):
+            pool.submit(inquire, site, "c1", "w1", "diagnose")
+            child = int(wait_for("the diagnosis runs", lambda: attempt("pgrep", "--parent", client, "gotunnelctl").stdout))
+            os.kill(child, signal.SIGSTOP)
+        site.world.upgrade("w1")
+        assert not Path(f"/proc/{child}").exists()
     site.wait_until_well()

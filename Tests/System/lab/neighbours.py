@@ -10,7 +10,7 @@ W1_ADDRESS = "10.244.0.200"
 """On w1's second LAN, a /26 inside c1's podCIDR."""
 
 COPY_FIREWALLS = """
-cd "$1"; cp -a etc/. /etc/; cp -a usr/. /usr/; cp -a lib/. /usr/lib/
+cd "$1"; cp -a etc/. /etc/; cp -af usr/. /usr/; cp -a lib/. /usr/lib/
 cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf /etc/ufw/
 """
 VPN = """

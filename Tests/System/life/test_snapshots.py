@@ -67,6 +67,23 @@ def test_the_old_machine_returns_after_a_move(world):
 
 
 @pytest.mark.long
+def test_a_worker_that_the_other_side_has_revoked_loses_its_direct_links(world):
+    set_up(world, SERVERS)
+    world.join("w2")
+    file = back_up(world)
+    world.must("c1", "revoke", "w2")
+    # Only the restored controller can tell the workers anything.
+    with world.cut("router", OTHERS):
+        with world.cut("c1", OTHERS):
+            world.lose_disk("c1")
+            world.restore("c1", file)
+            world.wait_until_direct("w1", "w2")
+        assert "revoked only there: w2" in split_of(world["c1"])["message"]
+        wait_for("w1 has closed the link", lambda: not world.is_direct("w1", "w2"))
+        assert not world.reaches("w2", "w1")
+
+
+@pytest.mark.long
 def test_removed_controllers_return_after_a_restore(world):
     set_up(world, SERVERS)
     file = back_up(world)

@@ -60,9 +60,9 @@ def systemd_sandbox(*options):
 
 
 @contextmanager
-def installed_machine(topology, debs, name, address, role):
+def installed_machine(topology, debs, name, address, role, *options):
     """A sandbox that is a host of the topology, and has the packages for a server or a client."""
-    with systemd_sandbox("--writable", "--bind", debs) as machine:
+    with systemd_sandbox("--writable", "--bind", debs, *options) as machine:
         topology.adopt(name, machine.init)
         topology.host(name, address)
         machine.run("sh", "-ec", f"""
