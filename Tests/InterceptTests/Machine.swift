@@ -34,7 +34,7 @@ struct Machine {
     var interfaceNames: [UInt32: String] = [:]
     var routes: [HostFacts.OwnRoute] = []
     var defaultRoute = HostFacts.DefaultRoute.present
-    var detouredLinks: Set<IPAddress> = []
+    var linksByDefaultRoute: [IPAddress: NextHops] = [:]
     var connectivity = HostFacts.Connectivity.online
     var priorities = RulePriorities()
 
@@ -75,6 +75,14 @@ struct Machine {
             NodeInput.Links(servers: Set(servers.map(endpoint)), proxies: proxy.map { [endpoint($0)] } ?? []))
     }
 
+    /// Its servers answer, and the default route leads to them.
+    mutating func linkByDefaultRoute(on interface: String = "eth0") {
+        let addresses = self.input.links.addresses
+        let nextHops = NextHops(interfaces: [interface], gateways: self.networks.gateways)
+        for address in addresses { self.linksByDefaultRoute[address] = nextHops }
+        self.assignment.provenDefaultRoute = self.plan.defaultRoute(provenBy: Set(addresses))
+    }
+
     mutating func add(_ address: String, length: Int = 24, on interface: String) {
         let index = UInt32(self.interfaceNames.count + 2)
         let subnet = CIDR(around: ip(address), length: length)
@@ -93,7 +101,7 @@ struct Machine {
             networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
             vxlanSenders: [],
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
-            detouredLinks: self.detouredLinks, connectivity: self.connectivity,
+            linksByDefaultRoute: self.linksByDefaultRoute, connectivity: self.connectivity,
             otherRules: .init(
                 priorities: self.priorities, overlaySources: [], overlayInterfaces: [], rivalForLinkMark: nil,
                 hasRivalForDeviceMark: false))

@@ -67,14 +67,28 @@ import Testing
     mutating func onlyLinksThatAreAllPrivateLeaveAListedHostToTheDefaultRoute(servers: [String], entersTunnel: Bool) throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
         self.machine.input.side = .client(.init(servers: Set(servers.map(endpoint))))
+        self.machine.linkByDefaultRoute()
         #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
     }
 
-    @Test mutating func aLinkThatTakesAVPNSaysNothingOfTheDefaultRoute() throws {
+    @Test mutating func onlyTheDefaultRouteThatHasCarriedALinkKeepsAListedHost() throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
         self.machine.dial("10.0.0.11:17000")
+        let withoutVPN = [ip("10.0.0.11"): NextHops(interfaces: ["eth0"], gateways: [ip("192.168.1.1")])]
+        #expect(self.machine.plan.defaultRoute(provenBy: [ip("10.0.0.11")]) == nil)
+        self.machine.linksByDefaultRoute = withoutVPN
+        #expect(self.machine.plan.defaultRoute(provenBy: []) == nil)
+        #expect(try self.lanEntry().way == .tunnel)
+        self.machine.linkByDefaultRoute(on: "wg0")
         #expect(try self.lanEntry().way == .defaultRoute)
-        self.machine.detouredLinks = [ip("10.0.0.11")]
+        self.machine.linksByDefaultRoute = withoutVPN
+        #expect(try self.lanEntry().way == .tunnel)
+    }
+
+    @Test mutating func aDialledWorkersLinkSaysNothingOfItsDefaultRoute() throws {
+        self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
+        self.machine.input.side = .client(.init(servers: [endpoint("10.0.0.11:17000")], hasOtherWay: true))
+        self.machine.linkByDefaultRoute()
         #expect(try self.lanEntry().way == .tunnel)
     }
 

@@ -29,6 +29,9 @@ package final class NodeDevice: Sendable {
         var podRanges = OwnPodRanges()
         var fallback: NodeInput.Fallback = .onStandby
         var hasServerLink: Bool = true
+        /// The addresses at which a server has answered since the last check that succeeded.
+        var newLinks: Set<IPAddress> = []
+        var provenDefaultRoute: NextHops?
         /// Why there is no assignment.
         var absence = "no server has assigned an address yet"
         var isRefused = false
@@ -85,7 +88,10 @@ package final class NodeDevice: Sendable {
             if let assignment = unsaved.assignment.withLock({ $0 }) { try file.save(assignment) }
         }
         let stored: NodeAssignment? = file.load()
-        self.state = Mutex(State(assignment: stored, side: side, phase: isAfterHandoff ? .takingOver : .running))
+        self.state = Mutex(
+            State(
+                assignment: stored, side: side, phase: isAfterHandoff ? .takingOver : .running,
+                provenDefaultRoute: stored?.provenDefaultRoute))
         self.saved = Mutex(stored)
     }
 
@@ -113,6 +119,13 @@ package final class NodeDevice: Sendable {
         let usesLAN: Bool = !hasServerLink && (self.assignment?.isHost ?? false)
         self.update(\.hasServerLink, to: hasServerLink)
         self.update(\.fallback, to: usesLAN ? .inUse(except: directPeers.sorted()) : .onStandby)
+    }
+
+    /// Call when a server has answered a dial. Only that shows where a route leads.
+    package func noteLink(to address: IPAddress) {
+        guard address.isPrivate else { return }
+        self.state.withLock { _ = $0.newLinks.insert(address) }
+        self.checksDue.continuation.yield()
     }
 
     /// - Parameter isRefused: waiting will not help.
@@ -187,7 +200,8 @@ package final class NodeDevice: Sendable {
 
     private func reconcile() async {
         let before: State = self.state.withLock { $0 }
-        guard let assignment = before.assignment, before.phase != .released else { return }
+        guard var assignment = before.assignment, before.phase != .released else { return }
+        assignment.provenDefaultRoute = before.provenDefaultRoute
         let input = NodeInput(
             assignment: assignment, side: before.side, intercept: self.intercept, ownPorts: self.settings.allowedPorts,
             podRanges: before.podRanges, fallback: before.isUpgrading ? .suspended : before.fallback)
@@ -198,6 +212,7 @@ package final class NodeDevice: Sendable {
             outcome = .failure(failure)
         }
         self.state.withLock { if $0.phase != .released { $0.outcome = outcome } }
+        if case .success(let applied) = outcome { self.learnDefaultRoute(from: before.newLinks, applied.plan) }
         let after: State = self.state.withLock { $0 }
         let isNews: Bool =
             after.problem != before.problem || after.applied?.plan.assignment.address != before.applied?.plan.assignment.address
@@ -207,6 +222,11 @@ package final class NodeDevice: Sendable {
             self.logger.notice("the node network is up", metadata: ["address": "\(assignment.address)"])
         }
         if isNews || after.applied.map(Summary.init) != before.applied.map(Summary.init) { after.onChange() }
+    }
+
+    private func learnDefaultRoute(from links: Set<IPAddress>, _ plan: NodePlan) {
+        self.state.withLock { $0.newLinks.subtract(links) }
+        if let route = plan.defaultRoute(provenBy: links) { self.update(\.provenDefaultRoute, to: route) }
     }
 
     /// What the daemons derive from a state.

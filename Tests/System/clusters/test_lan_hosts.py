@@ -124,6 +124,42 @@ def test_what_a_worker_reaches_by_itself_stays(world):
     assert wait_for_answer("w1", WEB, "web") == "198.51.100.11"
 
 
+def test_a_worker_beside_the_controllers_keeps_its_route_also_when_it_starts_without_them(world):
+    lay_out(world, "c1")
+    world.cable("trunk", router="10.9.0.2", office="10.9.0.1")
+    run("router", "ip route add 10.0.0.0/24 via 10.9.0.1")
+    run("office", "ip route add 192.168.1.0/24 via 10.9.0.2")
+    run("c1", "ip route add 192.168.1.0/24 via 10.0.0.1")
+    set_up(world, "c1", advertise=INTERNAL["c1"])
+    allow(world)
+    wait_for("routes says so", lambda: ways(world, "w1") == {f"{NAS} port {TRANSFER_PORT}": "this machine's own route"})
+    for name in "w1", "c1":
+        world[name].stop()
+    world["w1"].start()
+    assert wait_for_answer("w1", NAS, "nas") == "192.168.1.11"
+
+
+@pytest.mark.parametrize("routes", [[INTERNAL["c1"]], ["0.0.0.0/1", "128.0.0.0/1"]], ids=["split", "full"])
+def test_nothing_leaves_while_the_vpn_to_the_controllers_is_down(world, routes):
+    lay_out(world, "c1")
+    world.cable("tun0", w1="10.9.0.2", office="10.9.0.1")
+    run("w1", *(f"ip route add {route} via 10.9.0.1" for route in routes))
+    run("c1", "ip route add 10.9.0.0/24 via 10.0.0.1")
+    set_up(world, "c1", advertise=INTERNAL["c1"])
+    allow(world)
+    wait_for("the host is listed", lambda: ways(world, "w1"))
+    wait_for_answer("w1", NAS, "nas")
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS} meta l4proto udp")
+    run("w1", "ip link delete tun0")
+    for _ in "while the client runs", "after its restart":
+        world.wait_for_links("w1", 0)
+        for place in "w1", "pod":
+            assert not ask(place, NAS, TRANSFER_PORT, socket.SOCK_DGRAM, timeout=0.5).startswith("nas")
+        assert leaked() == 0
+        world["w1"].stop()
+        world["w1"].start()
+
+
 @pytest.mark.parametrize("kind", ["unreachable", "blackhole"])
 def test_pods_get_their_replies_on_a_worker_that_blocks_the_default_route(world, kind):
     lay_out(world, "c1")

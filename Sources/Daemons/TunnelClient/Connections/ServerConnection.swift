@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import Identity
 import Logging
@@ -437,6 +438,7 @@ final class ServerConnection {
         ]
         if self.forwarding != nil { metadata["forwarded"] = "true" }
         self.logger.notice(event, metadata: metadata)
+        if let address = HostPort(dialed.remoteAddress)?.address { self.owner?.connection(self, reached: address) }
     }
 
     private func after(_ wait: Duration, _ body: @escaping (ServerConnection) -> Void) {

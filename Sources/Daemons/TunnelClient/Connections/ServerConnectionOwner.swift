@@ -1,3 +1,4 @@
+import Addresses
 import TunnelTransport
 import TunnelWire
 
@@ -7,6 +8,8 @@ protocol ServerConnectionOwner: AnyObject {
     func connection(_ connection: ServerConnection, meets peer: Hello) -> Close?
     /// The first dial failed; the connection is finished.
     func connection(_ connection: ServerConnection, failed error: HandshakeError)
+    /// A dial without a proxy has brought a link, for a new session or an old one.
+    func connection(_ connection: ServerConnection, reached address: IPAddress)
     /// A new session is about to get its link. Anything sent now reaches the server first.
     func connection(_ connection: ServerConnection, began session: SessionDriver)
     /// A session was inherited from the previous process; it has no link yet.

@@ -20,6 +20,8 @@ extension ServerLinks {
                 servers: Set(servers.flatMap(addresses)), proxies: Set(proxy.map(addresses) ?? []), hasOtherWay: hasOtherWay))
     }
 
+    func connection(_ connection: ServerConnection, reached address: IPAddress) { self.packets?.device.noteLink(to: address) }
+
     /// Looks up the names that a dial resolves by itself: the proxy's, and those of WebSocket fronts. A name keeps its addresses
     /// while DNS fails.
     func resolveDialledNames() {

@@ -55,8 +55,8 @@ struct HostFacts: Sendable, Equatable {
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
-    /// The links' addresses to which the kernel takes another interface or gateway than to the internet, such as a VPN.
-    let detouredLinks: Set<IPAddress>
+    /// The links' addresses to which the kernel takes the same next hops as to the internet, and not a VPN's, say.
+    let linksByDefaultRoute: [IPAddress: NextHops]
     let connectivity: Connectivity
     let otherRules: OtherRules
 
@@ -80,7 +80,7 @@ struct HostFacts: Sendable, Equatable {
             networks: self.networks, interfaceNames: self.interfaceNames,
             outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(), vxlanSenders: self.vxlanSenders,
             routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute,
-            detouredLinks: earlier.detouredLinks, connectivity: .offline, otherRules: self.otherRules)
+            linksByDefaultRoute: earlier.linksByDefaultRoute, connectivity: .offline, otherRules: self.otherRules)
     }
 }
 

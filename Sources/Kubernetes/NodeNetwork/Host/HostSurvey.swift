@@ -45,11 +45,14 @@ struct HostSurvey {
         let tables: Set<UInt32> = Set(rules.compactMap(\.table)).union([Route.mainTable])
         let routes: [Route] = self.routes.filter { AddressFamily($0.destination.network) == family && tables.contains($0.table) }
         var linkRoutes: [Route] = []
-        var detouredLinks: Set<IPAddress> = []
+        var linksByDefaultRoute: [IPAddress: NextHops] = [:]
+        let usual: NextHops? = try self.ownRoute(to: family.anyOnTheInternet, Self.exemptFlow).map(self.nextHops)
         for link in self.input.links.addresses {
             guard let route = try self.ownRoute(to: link, Self.exemptFlow) else { continue }
             linkRoutes.append(route)
-            if try self.isDetour(route, to: link) { detouredLinks.insert(link) }
+            if AddressFamily(link) == family, let usual, usual.covers(self.nextHops(of: route)) {
+                linksByDefaultRoute[link] = usual
+            }
         }
         var inEffect: [HostFacts.OwnRoute] = []
         for route in routes where try self.isInEffect(route) {
@@ -64,17 +67,15 @@ struct HostSurvey {
             networks: self.networks, interfaceNames: self.interfaceNames,
             outerInterfaces: self.names(of: exits).filter { !PodInterfaces.includes($0) },
             vxlanSenders: self.vxlanSenders.filter { AddressFamily($0.address) == family }, routes: inEffect.withoutDuplicates(),
-            defaultRoute: try self.defaultRoute(family), detouredLinks: detouredLinks,
+            defaultRoute: try self.defaultRoute(family), linksByDefaultRoute: linksByDefaultRoute,
             connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
     }
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }
 
-    /// The uplink's own subnet needs no gateway, and is no detour.
-    private func isDetour(_ route: Route, to address: IPAddress) throws(KernelError) -> Bool {
-        guard let usual = try self.ownRoute(to: AddressFamily(address).anyOnTheInternet, Self.exemptFlow) else { return false }
-        return !Set(usual.exits).isSuperset(of: route.exits) || !Set(usual.gateways).isSuperset(of: route.gateways)
+    private func nextHops(of route: Route) -> NextHops {
+        NextHops(interfaces: Set(self.names(of: route.exits)), gateways: Set(route.gateways))
     }
 
     /// A table may serve only some sources or marks, or come behind a VPN's default route. The kernel knows.

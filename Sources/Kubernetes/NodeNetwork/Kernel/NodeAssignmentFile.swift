@@ -23,6 +23,12 @@ package struct NodeAssignmentFile: Sendable {
         var controllers: [String]?
         var announced: [String: String]?
         var hostPorts: [StoredHostPorts]?
+        var provenDefaultRoute: StoredNextHops?
+    }
+
+    private struct StoredNextHops: Codable, Sendable {
+        var interfaces: [String]
+        var gateways: [String]
     }
 
     /// Most hosts admit the same ports.
@@ -61,6 +67,9 @@ package struct NodeAssignmentFile: Sendable {
         assignment.opensPodPorts = document.opensPodPorts ?? false
         assignment.usedRanges = document.usedRanges?.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 } ?? []
         assignment.gateway = document.gateway
+        assignment.provenDefaultRoute = document.provenDefaultRoute.map { stored in
+            NextHops(interfaces: Set(stored.interfaces), gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
+        }
         assignment.controllers = addresses(document.controllers ?? [])
         for (announced, node) in document.announced ?? [:] {
             if let announced = addresses([announced]).first { assignment.announced[announced] = addresses([node]).first }
@@ -93,6 +102,9 @@ package struct NodeAssignmentFile: Sendable {
         document.announced = Dictionary(uniqueKeysWithValues: assignment.announced.map { ("\($0)", "\($1)") })
         document.hostPorts = Dictionary(grouping: assignment.hostPorts, by: \.value).map { ports, entries in
             StoredHostPorts(hosts: entries.map(\.key.description).sorted(), ports: ports.map(\.description).sorted())
+        }
+        document.provenDefaultRoute = assignment.provenDefaultRoute.map {
+            StoredNextHops(interfaces: $0.interfaces.sorted(), gateways: $0.gateways.map(\.description).sorted())
         }
         if !assignment.lanHosts.isEmpty {
             document.lanHosts = assignment.lanHosts.map {

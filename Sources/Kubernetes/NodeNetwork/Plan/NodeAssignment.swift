@@ -35,6 +35,8 @@ package struct NodeAssignment: Sendable, Equatable {
     package var lanHosts: [LANHost] = []
     /// On a worker: the server through which it reaches those. That one's conntrack knows its open connections.
     package var gateway: String?
+    /// On a worker: the last default route that has carried a link to a private address. `NodeDevice` fills it in.
+    var provenDefaultRoute: NextHops?
     /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
     /// This maps each host to its IPv6 InternalIP.

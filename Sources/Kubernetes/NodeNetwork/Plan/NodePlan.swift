@@ -126,3 +126,11 @@ package struct NodePlan: Sendable {
         return self.input.isRemote && isBlocked && !self.facts.otherRules.hasRivalForDeviceMark
     }
 }
+
+extension NodePlan {
+    /// The default route, if one of these new links has taken it. A link that is bound to an interface or a source may not have.
+    func defaultRoute(provenBy links: Set<IPAddress>) -> NextHops? {
+        guard !self.input.links.hasOtherWay else { return nil }
+        return self.facts.linksByDefaultRoute.first { links.contains($0.key) }?.value
+    }
+}

@@ -120,13 +120,15 @@ struct TunnelList: Sendable {
     }
 
     /// Such a worker's default route evidently leads into the controllers' network. One private address among public ones would
-    /// prove nothing, because it may never have answered.
+    /// prove nothing, because it may never have answered. Nor do the routes alone: they look the same while a VPN is down.
     private static func linksOnlyWithinTheirNetwork(_ plan: NodePlan) -> Bool {
         let links: NodeInput.Links = plan.input.links
         let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
         let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
         guard links.proxies.isEmpty, arePrivate else { return false }
-        return links.addresses.contains { network.contains($0) && !plan.facts.detouredLinks.contains($0) }
+        return plan.facts.linksByDefaultRoute.contains { address, nextHops in
+            network.contains(address) && nextHops == plan.assignment.provenDefaultRoute
+        }
     }
 }
 
