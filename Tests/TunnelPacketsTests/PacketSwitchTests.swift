@@ -17,6 +17,7 @@ import TunnelWire
         func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
             packet.source == .ipv4(1) ? self.decision : .drop(.forbidden)
         }
+        func node(at address: PacketAddress) -> NodeAddress? { address.node(among: [:]) }
         func link(toWorker name: String) -> (any PacketLink)? { self.worker }
         func link(toServer name: ServerName) -> (any PacketLink)? { self.peer }
         func carriers(of worker: String) -> [ServerName] { ["c2"] }
@@ -61,23 +62,26 @@ import TunnelWire
         #expect(self.routes.peer.runs + self.routes.worker.runs == [[packet()]])
     }
 
-    /// The sender has the address 1. The worker at 2 is offline, and the address 3 is unknown.
+    /// The sender has the address 1. The worker at 2 is offline, the address 3 is unknown, and 4 is at another site.
     private struct PartialRoutes: PacketRoutes {
         let sender = Recorder()
 
         func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision {
             guard packet.destination != .ipv4(3) else { return .drop(.forbidden) }
+            guard packet.destination != .ipv4(4) else { return .guardedDevice }
             return .worker(packet.destination == .ipv4(1) ? "sender" : "offline", mayRelay: origin != .peer)
         }
+        func node(at address: PacketAddress) -> NodeAddress? { address.node(among: [:]) }
         func link(toWorker name: String) -> (any PacketLink)? { name == "sender" ? self.sender : nil }
         func link(toServer name: ServerName) -> (any PacketLink)? { nil }
         func carriers(of worker: String) -> [ServerName] { [] }
     }
 
-    @Test(arguments: [2, 3] as [NodeAddress]) func aWorkerIsToldOnceOfWhatCannotBeDelivered(node: NodeAddress) throws {
+    @Test(arguments: [2, 3, 4] as [NodeAddress]) func aWorkerIsToldOnceOfWhatCannotBeDelivered(node: NodeAddress) throws {
         let routes = PartialRoutes()
         let packets = PacketSwitch(loop: 0, routes: routes, device: self.device)
         packets.forward([packet(to: node)], from: .peer)
+        packets.forward([packet(from: 9, to: node)], from: .worker(1))
         #expect(routes.sender.runs.isEmpty)
         for _ in 0..<3 { packets.forward([packet(to: node)], from: .worker(1)) }
         #expect(routes.sender.runs == [[try #require(PairSignal.unreachable.packet(from: node, to: 1))]])

@@ -53,6 +53,20 @@ import TunnelWire
         #expect(neverSeen == [try Self.address("10.2.0.5")])
     }
 
+    @Test mutating func theLANStandsInForNoNodeAtAnotherSite() throws {
+        self.input.ordinary = ["n2": try Self.address("10.0.0.5")]
+        self.input.distantNodes = [try Self.address("10.0.0.4"), try Self.address("10.0.0.5")]
+        #expect(try self.fromWorker(to: "10.0.0.4") == .guardedDevice)
+        #expect(try self.fromWorker(to: "10.0.0.5") == .worker("n2", mayRelay: true, orDevice: false))
+    }
+
+    @Test mutating func aRevokedWorkersNodeIsAHostOnlyOnceItJoinsAsOne() throws {
+        let node = try Self.node("gone", "10.0.0.7")
+        #expect(!self.input.isHost(node))
+        self.input.ordinary = ["gone": try Self.address("10.0.0.7")]
+        #expect(self.input.isHost(node))
+    }
+
     @Test mutating func ipv6FollowsTheSameTable() throws {
         func fromWorker(_ source: String = "fd6b:3e91:c427::198.19.0.1", to destination: String) throws -> NodeTable.Decision {
             try self.route(source, destination, from: .worker(0xC613_0001))

@@ -36,6 +36,9 @@ extension NodeDevice {
         return plan.machines.contains(address) && !plan.localAddresses.contains(address)
     }
 
+    /// On a controller: the Nodes for which the guard lets no worker's packet leave.
+    package var distantNodes: Set<IPAddress> { self.applied?.forwarding.distantNodes ?? [] }
+
     /// On a controller: whether the guard lets the workers' packets leave for this address.
     package func isInPrivateNetwork(_ address: IPAddress) -> Bool {
         self.applied?.forwarding.network.contains { $0.contains(address) } ?? false

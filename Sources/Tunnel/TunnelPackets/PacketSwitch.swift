@@ -18,6 +18,8 @@ import TunnelWire
 /// What a `PacketSwitch` needs to know of its server.
 package protocol PacketRoutes {
     func route(_ packet: Packet, from origin: PacketSwitch.Origin) -> PacketSwitch.Decision
+    /// The IPv4 address of the Node that has this address of either family.
+    func node(at address: PacketAddress) -> NodeAddress?
     /// Nil unless this event loop has a session with the worker that may carry packets.
     func link(toWorker name: String) -> (any PacketLink)?
     func link(toServer name: ServerName) -> (any PacketLink)?
@@ -35,9 +37,18 @@ package final class PacketSwitch {
 
     package enum Decision: Equatable, Sendable {
         case device
+        /// The kernel's guard will drop the packet, and count it for `routes`.
+        case guardedDevice
         case worker(String, mayRelay: Bool, orDevice: Bool = false)
         case server(ServerName, orDevice: Bool)
         case drop(PacketDrop)
+
+        fileprivate var isDeadEnd: Bool {
+            switch self {
+            case .drop, .guardedDevice: true
+            case .device, .worker, .server: false
+            }
+        }
     }
 
     /// Each event loop has one, at its index.
@@ -59,7 +70,10 @@ package final class PacketSwitch {
         var common: Int?
         packets.forEachRun { first, run, isLast in
             let decision: Decision = self.routes.route(first, from: origin)
-            if case .drop = decision, case .worker(let worker) = origin { self.reportDeadEnd(of: first, to: worker) }
+            // Every server would drop a packet with a wrong source.
+            if decision.isDeadEnd, case .worker(let worker) = origin, self.routes.node(at: first.source) == worker {
+                self.reportDeadEnd(of: first, to: worker)
+            }
             let loop: Int = self.forward(run, by: decision, isLast: isLast)
             if common == nil {
                 common = loop
@@ -75,7 +89,7 @@ package final class PacketSwitch {
     private func forward(_ run: ArraySlice<Packet>, by decision: Decision, isLast: Bool) -> Int {
         switch decision {
         case .drop(let reason): PacketMetrics.shared.dropped(reason, run.count)
-        case .device: self.device.write(run)
+        case .device, .guardedDevice: self.device.write(run)
         case .server(let name, let mayUseDevice):
             // A server that cannot be dialled has dialled at least the first loop.
             let home: Int = self.routes.link(toServer: name) == nil ? 0 : self.index
@@ -117,14 +131,16 @@ package final class PacketSwitch {
         choice.send(run, isLast: isLast)
         // What a peer has relayed says nothing about this server's other ways. A report is not relayed either, and so causes none.
         if case .worker(_, mayRelay: false, _) = delivery { return }
-        if !choice.isLinked, !choice.isPeerRestarting, let sender = first.source.node(among: [:]) {
+        if !choice.isLinked, !choice.isPeerRestarting, let sender = self.routes.node(at: first.source) {
             self.reportDeadEnd(of: first, to: sender)
         }
     }
 
     /// Tells a worker that this server cannot deliver its packet, so that it tries another.
     private func reportDeadEnd(of packet: Packet, to sender: NodeAddress) {
-        guard let node = packet.destination.node(among: [:]), self.notices.admit(to: sender, about: node, now: .now),
+        // A worker's IPv6 address contains its IPv4 address, even if this server does not know that worker.
+        guard let node = packet.destination.node(among: [:]) ?? self.routes.node(at: packet.destination),
+            self.notices.admit(to: sender, about: node, now: .now),
             let report = PairSignal.unreachable.packet(from: node, to: sender),
             case .worker(let name, _, _) = self.routes.route(report, from: .worker(node))
         else { return }

@@ -438,7 +438,7 @@ final class ServerConnection {
         ]
         if self.forwarding != nil { metadata["forwarded"] = "true" }
         self.logger.notice(event, metadata: metadata)
-        if let address = HostPort(dialed.remoteAddress)?.address { self.owner?.connection(self, reached: address) }
+        if let address = HostPort(dialed.remoteAddress)?.address?.unmapped { self.owner?.connection(self, reached: address) }
     }
 
     private func after(_ wait: Duration, _ body: @escaping (ServerConnection) -> Void) {

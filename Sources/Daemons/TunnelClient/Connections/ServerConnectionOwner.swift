@@ -8,7 +8,7 @@ protocol ServerConnectionOwner: AnyObject {
     func connection(_ connection: ServerConnection, meets peer: Hello) -> Close?
     /// The first dial failed; the connection is finished.
     func connection(_ connection: ServerConnection, failed error: HandshakeError)
-    /// A dial without a proxy has brought a link, for a new session or an old one.
+    /// A link without a proxy has come up, for a new session or an old one. The address is that of its other end.
     func connection(_ connection: ServerConnection, reached address: IPAddress)
     /// A new session is about to get its link. Anything sent now reaches the server first.
     func connection(_ connection: ServerConnection, began session: SessionDriver)

@@ -5,6 +5,8 @@ import TunnelTransport
 
 /// Keeps the links out of the node network's device.
 extension ServerLinks {
+    private static let earlierCallerLimit: Int = 16
+
     func exemptLinks(also more: [HostPort] = []) {
         guard let device = self.packets?.device else { return }
         let endpoints: [Endpoint] = self.plan.endpoints + self.table.keys
@@ -17,10 +19,18 @@ extension ServerLinks {
         func addresses(_ link: HostPort) -> [HostPort] { self.dialledNames[link] ?? [link] }
         device.set(
             NodeInput.Links(
-                servers: Set(servers.flatMap(addresses)), proxies: Set(proxy.map(addresses) ?? []), hasOtherWay: hasOtherWay))
+                servers: Set(servers.flatMap(addresses)), proxies: Set(proxy.map(addresses) ?? []), callers: Set(self.callers),
+                hasOtherWay: hasOtherWay))
     }
 
-    func connection(_ connection: ServerConnection, reached address: IPAddress) { self.packets?.device.noteLink(to: address) }
+    func connection(_ connection: ServerConnection, reached address: IPAddress) {
+        if self.settings.isDialled {
+            self.callers = [address] + self.callers.filter { $0 != address }.prefix(Self.earlierCallerLimit)
+            self.exemptLinks()
+        } else {
+            self.packets?.device.noteLink(to: address)
+        }
+    }
 
     /// Looks up the names that a dial resolves by itself: the proxy's, and those of WebSocket fronts. A name keeps its addresses
     /// while DNS fails.

@@ -12,11 +12,10 @@ extension NodeTable {
         func tunnelAddress(of node: Node) -> NodeAddress? {
             self.workers[node.name] ?? (input.isHost(node) ? node.internalIPv4?.node : nil)
         }
-        func isWorker(_ node: Node) -> Bool { input.addresses[.worker(node.name)] != nil }
         var holders: [Host: String] = [:]
-        for node in nodes where !isWorker(node) { for address in node.addresses { holders[address] = node.name } }
+        for node in nodes where !input.isWorker(node) { for address in node.addresses { holders[address] = node.name } }
         let claimants: [Node] = nodes.filter(input.announcesAnotherAddress).sorted { one, other in
-            isWorker(one) == isWorker(other) ? one.isOlder(than: other) : isWorker(other)
+            input.isWorker(one) == input.isWorker(other) ? one.isOlder(than: other) : input.isWorker(other)
         }
         var announced: [IPAddress: IPAddress] = [:]
         for node in claimants {
@@ -34,7 +33,7 @@ extension NodeTable {
 extension NodeTable.Input {
     /// A CNI that announces no address, such as Cilium, sends to the InternalIP. A worker's kubelet may report the wrong one.
     fileprivate func overlayAddresses(of node: Node) -> [IPAddress] {
-        guard node.overlayAddresses.isEmpty, self.addresses[.worker(node.name)] != nil else { return node.overlayAddresses }
+        guard node.overlayAddresses.isEmpty, self.isWorker(node) else { return node.overlayAddresses }
         return [node.internalIPv4].compactMap(\.self)
     }
 

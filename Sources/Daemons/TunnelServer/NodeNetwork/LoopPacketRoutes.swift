@@ -12,6 +12,8 @@ struct LoopPacketRoutes: PacketRoutes {
         self.nodes.route(packet, from: origin)
     }
 
+    func node(at address: PacketAddress) -> NodeAddress? { self.nodes.node(at: address) }
+
     func link(toWorker name: String) -> (any PacketLink)? {
         self.sessions.session(named: name).flatMap { $0.routing.nodeAddress == nil ? nil : $0.driver }
     }

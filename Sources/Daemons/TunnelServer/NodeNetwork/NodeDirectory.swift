@@ -40,6 +40,8 @@ final class NodeDirectory: Sendable {
         self.table.withLock { $0.route(packet, from: origin) }
     }
 
+    func node(at address: PacketAddress) -> NodeAddress? { self.table.withLock { $0.node(at: address) } }
+
     var current: NodeTable { self.table.withLock { $0 } }
 
     /// What a worker is told. If it has no address and is no ordinary Node, one is requested.

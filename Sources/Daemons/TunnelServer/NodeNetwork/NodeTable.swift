@@ -32,6 +32,8 @@ struct NodeTable: Sendable {
         var peers: [ServerName: IPAddress?] = [:]
         /// The peers' InternalIPs that this machine reaches within its private network.
         var neighbours: Set<IPAddress> = []
+        /// The Nodes that are known to lie outside that network.
+        var distantNodes: Set<IPAddress> = []
         var dialsPeersPrivately: Bool = false
         var reachesLANHosts: Bool = true
         /// During a live upgrade of this server, its sessions are yet to be resumed, and the LAN does not stand in for them.
@@ -83,8 +85,11 @@ struct NodeTable: Sendable {
 
         /// Whether the Node is reached without a client.
         func isHost(_ node: Node) -> Bool {
-            node.isControlPlane || (!self.tunnelled.contains(node.name) && self.addresses[.worker(node.name)] == nil)
+            node.isControlPlane || (!self.tunnelled.contains(node.name) && !self.isWorker(node))
         }
+
+        /// A revoked worker counts too, because its kubelet may still report any address, until it joins as an ordinary Node.
+        func isWorker(_ node: Node) -> Bool { self.addresses[.worker(node.name)] != nil && self.ordinary[node.name] == nil }
     }
 
     private(set) var owners: [NodeAddress: Owner] = [:]
@@ -96,6 +101,7 @@ struct NodeTable: Sendable {
     private var lanHosts: [NodeNetworkInfo.Range] = []
     /// The servers and ordinary Nodes for which the LAN stands in, unencrypted, while they have no link.
     private var neighbours: Set<NodeAddress> = []
+    private var distantNodes: Set<NodeAddress> = []
     /// The hosts that do not fit into NODE_NETWORK, so that workers do not reach them, or not by IPv6.
     private(set) var untold: (ipv4: Int, ipv6: Int) = (0, 0)
     /// Each client's own address is added when it is sent.
@@ -135,7 +141,9 @@ struct NodeTable: Sendable {
             details: Self.details(
                 input, strays: ranges.filter { $0 != input.range }, ipv6Hosts: Dictionary(toldIPv6) { $1 }, announced: announced))
         self.untold = (hosts.count - self.info.hosts.count, hosts.count { ipv6Hosts[$0] != nil } - toldIPv6.count)
-        if !input.isUpgrading { self.neighbours = Set(input.neighbours.union(input.ordinary.values).compactMap(\.node)) }
+        let neighbours: Set<IPAddress> = input.neighbours.union(input.ordinary.values).subtracting(input.distantNodes)
+        if !input.isUpgrading { self.neighbours = Set(neighbours.compactMap(\.node)) }
+        self.distantNodes = Set(input.distantNodes.compactMap(\.node))
         self.assignment = input.addresses[.server(input.name)].map {
             NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(\.ip))
         }
@@ -249,7 +257,7 @@ struct NodeTable: Sendable {
     }
 
     /// Only workers have the address that is made of their node address.
-    private func node(at address: PacketAddress) -> NodeAddress? {
+    func node(at address: PacketAddress) -> NodeAddress? {
         guard case .ipv6(let ipv6) = address, let worker = ipv6.worker else { return address.node(among: self.ipv6Hosts) }
         return if case .worker? = self.owners[worker] { worker } else { nil }
     }
@@ -271,10 +279,12 @@ struct NodeTable: Sendable {
         let hasDevice: Bool = self.hasOwnIPv6 || !packet.isIPv6
         let destination: NodeAddress? = self.node(at: packet.destination)
         var mayTakeLAN: Bool { hasDevice && destination.map(self.neighbours.contains) ?? false }
+        var isDistant: Bool { destination.map(self.distantNodes.contains) ?? false }
         switch (destination.flatMap { self.owners[$0] }, origin) {
         case (.worker(let name)?, _): return .worker(name, mayRelay: origin != .peer)
         case (.ordinary(let name)?, .worker), (.ordinary(let name)?, .peer):
             return .worker(name, mayRelay: origin != .peer, orDevice: mayTakeLAN)
+        case (.host?, .worker) where hasDevice && isDistant: return .guardedDevice
         case (.own?, .worker), (.own?, .peer), (.host?, .worker): return hasDevice ? .device : .drop(.noRoute)
         case (.server(let name, _)?, .worker): return .server(name, orDevice: mayTakeLAN)
         case (.server(let name, isInternalIP: false)?, .device): return .server(name, orDevice: false)

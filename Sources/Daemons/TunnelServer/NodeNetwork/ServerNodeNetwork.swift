@@ -263,6 +263,7 @@ struct ServerNodeNetwork: Sendable {
         }
         if let device = self.nodeDevice {
             input.neighbours = Set(input.peers.values.compactMap(\.self).filter(device.isInPrivateNetwork))
+            input.distantNodes = device.distantNodes
             input.reachesLANHosts = device.reachesLANHosts
             input.isUpgrading = device.isUpgrading
         }

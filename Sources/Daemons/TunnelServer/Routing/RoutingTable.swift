@@ -75,7 +75,7 @@ final class RoutingTable: Sendable {
             self.logger.notice("node is reached through its client from now on", metadata: ["client": "\(client)"])
             self.newlyTunnelled.send(client)
         }
-        if isNew || claims == nil { self.changes.continuation.yield() }
+        if isNew || (claims?.isOrdinaryNode ?? true) { self.changes.continuation.yield() }
         self.signal.notify()
     }
 

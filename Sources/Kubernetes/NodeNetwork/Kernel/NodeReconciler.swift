@@ -13,11 +13,15 @@ struct NodeReconciler: Sendable {
     struct Forwarding: Sendable, Equatable {
         let network: [CIDR]
         let reachesLANHosts: Bool
+        /// The Nodes outside that network.
+        let distantNodes: Set<IPAddress>
 
         init(_ plan: NodePlan) {
             let isController: Bool = plan.input.side == .server
             self.network = isController ? plan.privateNetwork.flatMap(\.destinations) : []
             self.reachesLANHosts = isController && plan.distantLANHosts.isEmpty
+            let near = RangeSet(self.network)
+            self.distantNodes = isController ? Set(plan.otherNodes.filter { !near.contains($0) }) : []
         }
     }
 

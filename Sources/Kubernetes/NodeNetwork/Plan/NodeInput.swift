@@ -17,12 +17,17 @@ package struct NodeInput: Sendable, Equatable {
         package var servers: Set<HostPort>
         /// The same for the proxy.
         package var proxies: Set<HostPort>
+        /// On a dialled worker: the addresses from which the servers have last dialled it.
+        package var callers: Set<IPAddress>
         /// Whether it may link without a route to any of those, as a dialled worker does.
         package var hasOtherWay: Bool
 
-        package init(servers: Set<HostPort> = [], proxies: Set<HostPort> = [], hasOtherWay: Bool = false) {
+        package init(
+            servers: Set<HostPort> = [], proxies: Set<HostPort> = [], callers: Set<IPAddress> = [], hasOtherWay: Bool = false
+        ) {
             self.servers = servers
             self.proxies = proxies
+            self.callers = callers
             self.hasOtherWay = hasOtherWay
         }
 

@@ -92,14 +92,15 @@ struct TunnelList: Sendable {
     }
 
     /// A worker must not lose what it reached before it joined. The admitted ports enter the tunnel either way, so in doubt a Node
-    /// counts as reachable: before the uplink has been up, and if a link is dialled at some Node's private address.
+    /// counts as reachable: before the uplink has been up, and if a link of either family ends at a Node's private address.
     private static func unreachable(among nodes: [IPAddress], _ plan: NodePlan) -> [IPAddress] {
         let routes: [HostFacts.OwnRoute] = plan.facts.specificRoutes
         let routed = RangeSet(routes.filter { !$0.isNull }.map(\.destination))
         let nullRouted = RangeSet(routes.filter(\.isNull).map(\.destination))
-        let privateHosts = Set(plan.assignment.hosts.filter(\.isPrivateOrUniqueLocal))
-        let isElsewhere: Bool =
-            plan.facts.connectivity != .neverOnline && privateHosts.isDisjoint(with: plan.input.links.addresses)
+        let cluster: NodeAssignment = plan.input.assignment
+        let privateHosts = Set((cluster.hosts + cluster.ipv6Hosts.values).filter(\.isPrivateOrUniqueLocal))
+        let linkEnds: Set<IPAddress> = plan.input.links.callers.union(plan.input.links.addresses)
+        let isElsewhere: Bool = plan.facts.connectivity != .neverOnline && privateHosts.isDisjoint(with: linkEnds)
         return nodes.filter { !routed.contains($0) && (nullRouted.contains($0) || (isElsewhere && privateHosts.contains($0))) }
     }
 

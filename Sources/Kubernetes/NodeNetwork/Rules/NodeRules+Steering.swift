@@ -10,6 +10,9 @@ extension NodeRules {
         "docker*", "br-*", "podman*", "cni-podman*", "nerdctl*", "lxcbr*", "lxdbr*", "virbr*",
     ]
 
+    /// The ICMPv6 types from router solicitation to redirect. Unlike ARP, they pass netfilter, and belong to the LAN all the same.
+    private static let neighbourDiscovery: Ruleset.Rule = [.transport(.icmpv6), .transportField(offset: 0, length: 1, 133...137)]
+
     private var mark: Statement { .mergeMark(self.input.deviceMark, keeping: NodeInput.kubeProxyMark) }
     var isMarked: Statement { .markBits(self.input.deviceMark, mask: ~NodeInput.kubeProxyMark) }
 
@@ -51,6 +54,7 @@ extension NodeRules {
         self.add(.init("listed", rules + [[.goto("listed_new")]]))
 
         rules = self.linksDependencies.map { $0 + [.return] }
+        if self.families.contains(where: { $0.family == .ipv6 }) { rules.append(Self.neighbourDiscovery + [.return]) }
         // A neighbour that routes through this machine keeps its way, because it may use only Services.
         for interface in self.outerInterfaces {
             rules += Statement.withoutDNAT.map { [.inputInterface(interface), $0, .return] }
