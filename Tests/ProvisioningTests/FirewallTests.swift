@@ -62,6 +62,6 @@ import Testing
             (nil, ["ufw allow 17000/tcp comment 'gotunnel-server'", "ufw allow 17000/tcp"], ["delete allow 17000/tcp"]),
         ] as [(Int?, [String], [String])])
     func onlyTheDaemonsOwnPortRuleChanges(port: Int?, added: [String], expected: [String]) {
-        #expect(self.ufw.portCommands(for: port, added: added) == expected)
+        #expect(self.ufw.portCommands(for: FirewallNeeds(port: port).ports, added: added) == expected)
     }
 }

@@ -84,12 +84,15 @@ def test_an_agent_with_a_proxy_or_a_second_node_ip(world):
     world.must("w1", "join")
 
 
-def test_a_server_of_another_k3s_cluster_gets_no_node_network(world):
+@pytest.mark.parametrize("sign", ["var/lib/rancher/k3s/server/db/state.db", "etc/kubernetes/manifests/kube-apiserver.yaml"])
+def test_a_control_plane_node_of_another_cluster_gets_no_node_network(world, sign):
     world.host("c1", C1)
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init("c1")
     w1 = world.machine("w1", "client")
-    (w1.root / "var/lib/rancher/k3s/server/db").mkdir(parents=True)
+    for file in w1.root / sign, w1.root / "etc/default/kubelet":
+        file.parent.mkdir(parents=True)
+        file.touch()
     invitation = world["c1"].invite("w1")
     refused = world.type("w1", "join", invitation, "--name", "w1")
     assert (refused.returncode, "add --no-node-network" in refused.stderr) == (78, True), refused

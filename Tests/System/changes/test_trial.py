@@ -1,8 +1,8 @@
 """init and join say "ready" only after a trial."""
 
 import pytest
-from tunnelkit import distribution, kubeapi
-from tunnelkit.hosts import run
+from tunnelkit import commands, distribution, kubeapi
+from tunnelkit.hosts import KUBELET_PORT, run, serve
 from tunnelkit.namespaces import network_namespace
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -94,3 +94,21 @@ def test_a_controller_that_answers_no_ping_is_no_failure(world):
     filter_input("c1", "ip protocol icmp drop")
     said = world.must("w1", *begin_join(world, "w1", "client", world["c1"].invite("w1")))
     assert "answers no ping, so no full-sized packet was tried" in said
+
+
+@pytest.mark.long
+def test_a_running_kubelet_of_another_cluster_is_left_alone(world):
+    lay_out(world)
+    command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
+    authority, arguments = (world["w1"].root / path for path in ("etc/kubernetes/pki/ca.crt", "etc/default/kubelet"))
+    for file in authority, arguments:
+        file.parent.mkdir(parents=True)
+        file.touch()
+    commands.run("openssl", "req", "-x509", "-nodes", "-subj", "/CN=other", "-keyout", "/dev/null", "-out", authority)
+    serve("w1", KUBELET_PORT)
+    assert_not_ready(world.type("w1", *command), "its kubelet belongs to another cluster")
+    assert arguments.read_text() == ""
+    # The Node may have another name than the worker, or have been deleted.
+    authority.write_text((world.directory / "api.crt").read_text())
+    world.must("w1", *command)
+    assert "--node-ip" in arguments.read_text()

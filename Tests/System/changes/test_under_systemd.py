@@ -1,5 +1,7 @@
 """The guards that restart a service, with a real systemd. The lab runs the real k3s."""
 
+from contextlib import contextmanager
+
 import pytest
 from labkit.lab import CACHE
 from tunnelkit import distribution, kubeapi
@@ -32,6 +34,24 @@ def world(programs):
 
 def attempt(machine, *arguments):
     return machine.attempt("gotunnelctl", *arguments, timeout=300)
+
+
+def interrupt(world, machine, arguments, is_due):
+    """Presses Ctrl-C once the condition holds, and returns what the command has said."""
+    process = world.children.start("command", machine.command("gotunnelctl", *arguments), may_end=True)
+    wait_for("the command has got that far", is_due)
+    machine.run("pkill", "-INT", "--full", f"^gotunnelctl {arguments[0]}")
+    assert process.wait(60) != 0
+    return world.children.log_path("command").read_text()
+
+
+@contextmanager
+def machine_with_ufw(*arguments):
+    if not FIREWALLS.exists():
+        pytest.skip("ufw is not unpacked; run scripts/setup kubernetes")
+    with installed_machine(*arguments, "--bind", FIREWALLS) as machine:
+        machine.run("sh", "-ec", COPY_FIREWALLS + "ufw --force enable", "sh", FIREWALLS)
+        yield machine
 
 
 def test_an_agent_that_does_not_come_back_gets_its_files_back(world, debs):
@@ -82,6 +102,39 @@ def test_a_linked_worker_gets_its_configuration_back(world, debs):
         assert not w1.path("/etc/gotunnel/secrets/proxy-password").exists()
         wait_for("it is linked again", lambda: w1.ctl("status")["ready"])
 
+        def has_tried_the_proxy():
+            return ":3129" in attempt(w1, "status", "--json").stdout
+
+        said = interrupt(world, w1, ["join", "--proxy", "http://203.0.113.1:3129"], has_tried_the_proxy)
+        assert "the earlier configuration was put back" in said
+        wait_for("it is linked again", lambda: w1.ctl("status")["ready"])
+
+
+def test_an_interrupted_join_leaves_a_dialled_workers_port_open(world, debs):
+    world.host("c1", C1)
+    world.machine("c1", "server").set_up("init", "--advertise", C1)
+    with machine_with_ufw(world, debs, "w1", W1, "client") as w1:
+        w1.ctl("join", world["c1"].invite("w1", "--dial", W1))
+        move = ["join", world["c1"].invite("w1", "--replace"), "--listen", ":17555"]
+        interrupt(world, w1, move, lambda: w1.run("ss", "-Hltn", "sport = 17555"))
+        assert "17100/tcp" in w1.run("ufw", "status")
+
+
+def test_a_repeated_readdress_makes_up_for_the_restart(world, debs):
+    with installed_machine(world, debs, "c1", C1, "server") as c1:
+        c1.ctl("init", "--advertise", C1)
+        killer = c1.path("/run/killer/systemctl")
+        killer.parent.mkdir()
+        killer.write_text('#!/bin/sh\ntest "$1" != restart || exec kill -KILL $PPID\nexec /bin/systemctl "$@"\n')
+        killer.chmod(0o755)
+        move = ["readdress", "--advertise", f"{C1}:8443"]
+        c1.attempt("env", "PATH=/run/killer:/usr/bin:/bin", "gotunnelctl", *move)
+        assert ":8443" in c1.path("/etc/gotunnel/server.setup").read_text()
+        assert ":8443" not in c1.run("ss", "-Hltn")
+        assert c1.ctl(*move)["changed"]
+        assert ":8443" in c1.run("ss", "-Hltn")
+        assert not c1.ctl(*move)["changed"]
+
 
 def test_a_server_that_does_not_start_gets_its_configuration_back(world, debs):
     """Another program has the same port at another address, which no check can tell from the server's own use of it."""
@@ -95,11 +148,9 @@ def test_a_server_that_does_not_start_gets_its_configuration_back(world, debs):
         wait_for("it works again", lambda: c1.ctl("status")["ready"])
 
 
-@pytest.mark.skipif(not FIREWALLS.exists(), reason="ufw is not unpacked; run scripts/setup kubernetes")
 def test_a_server_that_gets_its_configuration_back_gets_its_port_in_ufw_back(world, debs):
     world.host("w1", W1)
-    with installed_machine(world, debs, "c1", C1, "server", "--bind", FIREWALLS) as c1:
-        c1.run("sh", "-ec", COPY_FIREWALLS + "ufw --force enable", "sh", FIREWALLS)
+    with machine_with_ufw(world, debs, "c1", C1, "server") as c1:
         # A security policy could refuse the new port in the same way.
         policy = c1.path("/etc/systemd/system/gotunnel-server.service.d/policy.conf")
         policy.parent.mkdir(exist_ok=True)
@@ -126,5 +177,8 @@ def test_readdress_waits_for_its_workers_and_says_how_to_go_back(world, debs):
             failed = attempt(c1, "readdress", "--advertise", f"{C1}:8443")
             assert failed.returncode == 75, failed
             assert f"have not come back at {C1}:8443: w1" in failed.stderr
+            assert "No worker has a link" in c1.ctl("readdress", "--advertise", f"{C1}:8443")["warnings"][0]
             c1.run("sh", "-c", failed.stderr.rpartition(" with ")[2], timeout=120)
             world.wait_for_links("w1", 1)
+        c1.ctl("readdress", "--advertise", f"{C1}:8443")
+        assert ":8443" in c1.run("ss", "-Hltn")

@@ -31,6 +31,7 @@ struct JoinSetup {
         let forward: String = listen.port == dial.port ? "" : " If no router forwards it there, pass --listen :\(dial.port)."
         Console.remark("The controllers dial \(dial), so TCP port \(listen.port) of this machine must be open to them.\(forward)")
         var needs: FirewallNeeds = presentNeeds
+        needs.earlierPort = needs.port
         needs.port = listen.port
         try await report.run(report.firewallSteps(for: needs, of: existing), on: existing.machine)
     }

@@ -60,7 +60,7 @@ struct Readdress: MachineCommand {
         }
         let report = SetupReport(options)
         let plan: SetupPlan =
-            server.isEmpty ? try controller(existing, record, secret, report) : try await worker(existing, record, secret)
+            server.isEmpty ? try await controller(existing, record, secret, report) : try await worker(existing, record, secret)
         let state: String = try await report.setUp(
             plan, with: ExtraSteps(), over: existing, startCommand: existing.startCommand(), trying: .links)
         try report.finish([state])
@@ -80,7 +80,7 @@ struct Readdress: MachineCommand {
 
     private func controller(
         _ existing: Installation, _ record: SetupRecord, _ secret: String, _ report: SetupReport
-    ) throws -> SetupPlan {
+    ) async throws -> SetupPlan {
         let given = ControllerAddresses.Options(
             advertise: addresses.advertise, peer: addresses.peerAddress, listen: addresses.listen)
         let moved = try ControllerAddresses(given.following(record.controller), earlier: record.controller)
@@ -91,7 +91,11 @@ struct Readdress: MachineCommand {
         }
         try existing.expectFreePort(moved.listen)
         report.warn(about: moved)
-        return try SetupPlan.controller(existing, record: record, addresses: moved, secret: secret)
+        let plan: SetupPlan = try .controller(existing, record: record, addresses: moved, secret: secret)
+        if plan.move == nil, let warning = await ControllerMove.warning(ofUnused: moved, on: existing.machine) {
+            report.warn([warning])
+        }
+        return plan
     }
 
     private func worker(_ existing: Installation, _ earlier: SetupRecord, _ secret: String) async throws -> SetupPlan {

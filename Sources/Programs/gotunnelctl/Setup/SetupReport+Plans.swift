@@ -65,6 +65,8 @@ extension SetupReport {
     }
 
     private func apply(_ plan: SetupPlan, with extra: ExtraSteps, over existing: Installation) async throws {
+        var plan: SetupPlan = plan
+        await plan.checkForMissedRestart()
         let fallback: SetupFallback? = await SetupFallback(plan, over: existing)
         let earlierNeeds: FirewallNeeds? = fallback == nil ? nil : FirewallNeeds(ofConfigured: existing)
         do {
@@ -77,6 +79,9 @@ extension SetupReport {
             // The plan may have closed the earlier port.
             let firewall: [Step] = if let earlierNeeds { await HostFirewalls.steps(for: earlierNeeds, of: existing) } else { [] }
             try await run(firewall + steps, on: existing.machine)
+            if existing.role == .client, existing.record?.nodeNetwork != nil, plan.record.nodeNetwork == nil {
+                Console.warn("the kubelet has already lost its node address; gotunnelctl join --node-network gives it back")
+            }
             throw SetupError(
                 error.kind, "the earlier configuration was put back, because the new one \(fallback.failure): \(error)")
         }

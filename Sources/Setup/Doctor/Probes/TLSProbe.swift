@@ -9,7 +9,8 @@ import Support
 import TunnelTransport
 import TunnelWire
 
-/// Makes a TLS handshake and closes the connection. It sends no credentials and no request, so it verifies no certificate.
+/// Makes a TLS handshake and closes the connection. It sends no credentials and no request, so by default it verifies no
+/// certificate.
 ///
 /// The probe uses NIOSSL, as the Kubernetes client does: the links' TLS providers speak only TLS 1.3, which a kubelet may not
 /// offer.
@@ -17,10 +18,12 @@ struct TLSProbe: Sendable {
     let timeout: Duration
     private let context: NIOSSLContext?
 
-    init(timeout: Duration) {
+    /// - Parameter authorities: PEM texts. If any of them has a certificate, the handshake fails unless one has signed the server's.
+    init(timeout: Duration, trusting authorities: [String] = []) {
+        let roots: [NIOSSLCertificate] = authorities.flatMap { (try? NIOSSLCertificate.fromPEMBytes(Array($0.utf8))) ?? [] }
         var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.certificateVerification = .none
-        configuration.trustRoots = .certificates([])
+        configuration.certificateVerification = roots.isEmpty ? .none : .noHostnameVerification
+        configuration.trustRoots = .certificates(roots)
         configuration.shutdownTimeout = .milliseconds(200)
         self.context = try? NIOSSLContext(configuration: configuration)
         self.timeout = timeout

@@ -39,13 +39,34 @@ extension SetupTrial {
         guard case .client(let status) = try await self.admin.status() else { return .skipped("no client answers") }
         let agent = NodeAgent(on: self.machine, status: status, routes: try await self.admin.routes())
         // A kubelet's file may be left from another cluster, until `kubeadm reset`. A server before 0.7.0 does not say.
-        let isNode: Bool = (try? await self.callBack(.random(in: Probe.tags)))?.isNode ?? false
-        let targets: [HostPort] = agent.apiservers(endpointHost: self.record.apiserverHost, isNode: isNode)
+        let isNode: Bool? = (try? await self.callBack(.random(in: Probe.tags)))?.isNode
+        if let isNode, !isNode, self.record.nodeNetwork != nil, await self.isOfAnotherCluster(agent) {
+            return .failed(
+                "its kubelet belongs to another cluster, whose overlay the node network stops: this cluster has no Node "
+                    + "\(self.record.name), and another CA; to move the machine, drain it and run kubeadm reset, or uninstall its agent"
+            )
+        }
+        let targets: [HostPort] = agent.apiservers(endpointHost: self.record.apiserverHost, isNode: isNode ?? false)
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
             + "admits the port from node_cidr"
         return await Self.handshake(with: targets, remedy: remedy)
             ?? .skipped("intercept_apiserver is false")
+    }
+
+    /// Whether an apiserver answers, but with a certificate that the running kubelet would refuse. One address is enough, because
+    /// the other cluster's kube-proxy takes the ClusterIP to its own apiserver.
+    private func isOfAnotherCluster(_ agent: NodeAgent) async -> Bool {
+        let authorities: [String] = agent.authoritiesInUse
+        guard !authorities.isEmpty else { return false }
+        let verifying = TLSProbe(timeout: Self.timeout, trusting: authorities)
+        let trusting = TLSProbe(timeout: Self.timeout)
+        return await agent.clusterApiservers(endpointHost: self.record.apiserverHost).concurrentMap { target -> Bool in
+            guard case .handshakeFailed = await verifying.handshake(with: target),
+                case .connected = await trusting.handshake(with: target)
+            else { return false }
+            return true
+        }.contains(true)
     }
 
     /// Nil without a target.

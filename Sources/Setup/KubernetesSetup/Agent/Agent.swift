@@ -21,8 +21,10 @@ struct Agent: Sendable {
     }
 
     var isNode: Bool { self.machine.hasFile("\(self.dataDirectory)/agent/kubelet.kubeconfig") }
+    var authorityFile: String { "\(self.dataDirectory)/agent/server-ca.crt" }
     /// A server reads the same directory, and its etcd would lose its address.
-    var isServer: Bool { self.machine.hasFile("\(self.dataDirectory)/server/db") }
+    var isServer: Bool { self.machine.hasFile(self.database) }
+    var database: String { "\(self.dataDirectory)/server/db" }
 
     /// `check` reports a file that cannot be read.
     private var dataDirectory: String { ((try? self.configuration()) ?? self.command).dataDirectory }
@@ -48,13 +50,7 @@ struct Agent: Sendable {
     /// Throws if the owner's settings are in the way, and returns warnings. It changes nothing.
     /// - Parameter address: nil without a link. Any address that no other interface has may then turn out to be that one.
     func check(address: NodeIP?, worker: String) throws -> [String] {
-        guard !self.isServer else {
-            throw SetupError(
-                .configuration,
-                "this machine is a server of \(self.distribution) (it has \(self.dataDirectory)/server/db), whose overlay a worker's "
-                    + "node network would stop; add --no-node-network, or join it as a controller if it is one of this cluster")
-        }
-        guard self.readsFiles else { return [] }
+        guard !self.isServer, self.readsFiles else { return [] }
         let current: AgentConfiguration = try self.configuration()
         let given: [IPAddress] = (current.kubeletNodeIPs + current.nodeIPs).compactMap { IPAddress($0.value) }
         // If the kernel does not answer, `setUp` finds the conflict.

@@ -1,5 +1,7 @@
 import Addresses
 import AdminModel
+import Kubernetes
+import Netlink
 import Provisioning
 import Settings
 
@@ -17,17 +19,31 @@ package struct NodeAgent: Sendable {
         self.routes = NodeRoutes(routes)
     }
 
+    /// The addresses that lead to this cluster's apiserver, whatever the machine's files say.
+    package func clusterApiservers(endpointHost: String?) -> [HostPort] {
+        self.routes.apiserversForAgent(endpointHost: endpointHost)
+    }
+
     /// The addresses of the apiserver that it uses, or will use once it is installed. It needs one of them.
     /// - Parameters:
     ///   - endpointHost: the host of the cluster's control plane endpoint, which `kubeadm join` is given.
     ///   - isNode: whether this cluster has a Node of the worker's name.
     package func apiservers(endpointHost: String?, isNode: Bool) -> [HostPort] {
-        let known: [HostPort] = self.routes.apiserversForAgent(endpointHost: endpointHost)
+        let known: [HostPort] = self.clusterApiservers(endpointHost: endpointHost)
         guard self.agent != nil || isNode, let configured = self.configuredServer.flatMap(ClusterAccess.address) else {
             return known
         }
         // An agent that has registered knows every server.
         return [configured] + (self.agent?.isNode ?? false ? known : [])
+    }
+
+    /// The PEM text of each CA by which a kubelet of this machine may verify its apiserver. Empty unless a kubelet runs.
+    package var authoritiesInUse: [String] {
+        // What cannot be read is no evidence.
+        let sockets: [BoundSocket] = (try? BoundSocket.all()) ?? []
+        guard sockets.contains(where: { $0.transport == .tcp && $0.port == Node.defaultKubeletPort }) else { return [] }
+        let agents: [Agent] = Distribution.allCases.compactMap { Agent($0, on: self.machine) }
+        return (["/etc/kubernetes/pki/ca.crt"] + agents.map(\.authorityFile)).compactMap { try? self.machine.text(at: $0) }
     }
 
     package var proxyHazard: Hazard? {

@@ -71,6 +71,7 @@ package struct NodeNetworkSteps: Sendable {
                 .configuration,
                 "this machine does not have the address \(nodeIP); get an invitation with its InternalIP as --node-ip")
         }
+        if self.kubelet != nil, self.existing.record?.nodeNetwork == nil { try self.refuseControlPlane() }
         let wait = Step.task("wait until \(NodeNetworkSettings.interface) has its \(self.nodeIP == nil ? "address" : "routes")") {
             _ = try await self.address()
             return .verified
@@ -82,6 +83,17 @@ package struct NodeNetworkSteps: Sendable {
             before: Self.privileges.grant(to: self.existing.role, on: self.machine),
             after: [wait], last: try self.addressSteps(),
             warnings: self.kubelet?.warnings ?? [])
+    }
+
+    /// A control plane Node cannot take a node address, so the guard would drop its overlay.
+    private func refuseControlPlane() throws {
+        let signs: [String] =
+            [Machine.apiserverManifest] + Distribution.allCases.compactMap { Agent($0, on: self.machine)?.database }
+        guard let sign = signs.first(where: self.machine.hasFile) else { return }
+        throw SetupError(
+            .configuration,
+            "this machine is a control plane Node (it has \(sign)), whose overlay a worker's node network would stop; "
+                + "add --no-node-network, join it as a controller if it is one of this cluster, or remove that Kubernetes")
     }
 
     /// Throws if the settings of an agent of k3s or RKE2 would keep it from using its node address, and returns warnings about them.

@@ -73,8 +73,7 @@ struct Firewalld: HostFirewall {
                 .joined(separator: "\n")
         }
         var documents = [String: String]()
-        var rules = [String]()
-        if let port = needs.port { rules.append("<port port=\"\(port)\" protocol=\"tcp\"/>") }
+        var rules: [String] = needs.ports.map { "<port port=\"\($0)\" protocol=\"tcp\"/>" }
         if let mark = needs.markText {
             // An ipset accepts no prefix of length 0, so two halves stand for all addresses.
             let entries = ["0.0.0.0/1", "128.0.0.0/1"].map { "<entry>\($0),\(mark)</entry>" }
@@ -97,9 +96,11 @@ struct Firewalld: HostFirewall {
 
     /// A rule of the operator's for the port stays the only one, because it may admit only some sources.
     private func unmet(_ needs: FirewallNeeds) async throws -> FirewallNeeds {
-        guard let port = needs.port else { return needs }
+        guard !needs.ports.isEmpty else { return needs }
+        let mentioned: [Int] = try await run("--list-all-zones").split { !$0.isNumber }.compactMap { Int($0) }
         var needs = needs
-        if try await run("--list-all-zones").split(whereSeparator: { !$0.isNumber }).contains("\(port)") { needs.port = nil }
+        if let port = needs.port, mentioned.contains(port) { needs.port = nil }
+        if let port = needs.earlierPort, mentioned.contains(port) { needs.earlierPort = nil }
         return needs
     }
 

@@ -5,6 +5,8 @@ import Settings
 package struct FirewallNeeds: Sendable, Equatable {
     /// A server's link port, or that of `client.listen`.
     package var port: Int?
+    /// While a dialled worker tries another port: the one at which its daemon still listens.
+    package var earlierPort: Int?
     /// Of intercepted packets, which pass the input chain with a destination that is not the host's.
     package var mark: UInt32?
     /// The daemon that has the node network's device, which filters what workers send. Only a server forwards into it.
@@ -35,6 +37,8 @@ package struct FirewallNeeds: Sendable, Equatable {
             intercepting: settings.kubernetes?.intercept,
             nodeNetwork: settings.hasNodeNetwork ? .client : nil)
     }
+
+    var ports: [Int] { Set([port, earlierPort].compactMap(\.self)).sorted() }
 
     package var markText: String? { mark.map { "0x" + String($0, radix: 16) } }
 

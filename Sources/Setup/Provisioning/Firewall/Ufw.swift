@@ -20,7 +20,7 @@ struct Ufw: HostFirewall {
     }
 
     func accepts(_ needs: FirewallNeeds) async throws -> Bool {
-        guard try changedFiles(needs).isEmpty, portCommands(for: needs.port, added: try await addedRules()).isEmpty else {
+        guard try changedFiles(needs).isEmpty, portCommands(for: needs.ports, added: try await addedRules()).isEmpty else {
             return false
         }
         // An earlier run may have been interrupted before the reload.
@@ -35,18 +35,18 @@ struct Ufw: HostFirewall {
         var files = FileChanges(isDryRun: false)
         let changed = try changedFiles(needs)
         for (path, text) in changed { _ = try files.rewrite(path, with: text) }
-        for command in portCommands(for: needs.port, added: try await addedRules()) { try await run(command) }
+        for command in portCommands(for: needs.ports, added: try await addedRules()) { try await run(command) }
         if !changed.isEmpty || !Self.rules(needs, prefix: "ufw").isEmpty, await isActive() { try await run("reload") }
     }
 
     /// A rule of the operator's for the port stays the only one, because it may admit only some sources.
     /// - Parameter added: the lines of `ufw show added`.
-    func portCommands(for port: Int?, added: [String]) -> [String] {
-        let mentions = { (rule: String) in rule.split { !$0.isNumber }.contains { Int($0) == port } }
-        let wanted = added.contains { !isOwn($0) && mentions($0) } ? nil : port
+    func portCommands(for ports: [Int], added: [String]) -> [String] {
+        let mentioned: [Int] = added.filter { !isOwn($0) }.flatMap { $0.split { !$0.isNumber } }.compactMap { Int($0) }
+        let wanted: [Int] = ports.filter { !mentioned.contains($0) }
         let own = added.filter(isOwn).compactMap { $0.split { !$0.isNumber }.first.flatMap { Int($0) } }
-        return own.filter { $0 != wanted }.map { "delete allow \($0)/tcp" }
-            + (wanted.flatMap { own.contains($0) ? nil : ["allow \($0)/tcp comment \(owner)"] } ?? [])
+        return own.filter { !wanted.contains($0) }.map { "delete allow \($0)/tcp" }
+            + wanted.filter { !own.contains($0) }.map { "allow \($0)/tcp comment \(owner)" }
     }
 
     /// The text of a rules file with this daemon's block, ahead of ufw's own rules.

@@ -28,13 +28,31 @@ package struct ControllerMove: Sendable {
 
     /// The command that undoes it. The workers still know the old address, so it need not ask about those that are offline.
     package var wayBack: String {
-        let options: [(name: String, value: HostPort)] =
-            self.from.advertise.map { ("advertise", $0) } + [("peer-address", self.from.peer), ("listen", self.from.listen)]
+        var options: [(name: String, value: HostPort)] = self.from.advertise.map { ("advertise", $0) }
+        // An option that is given once is kept, and would no longer follow the advertised port in the next move.
+        if !self.returnsByAdvertiseAlone { options += [("peer-address", self.from.peer), ("listen", self.from.listen)] }
         return "gotunnelctl readdress --yes " + options.map { "--\($0.name) '\($0.value)'" }.joined(separator: " ")
     }
 
+    private var returnsByAdvertiseAlone: Bool {
+        let given = ControllerAddresses.Options(advertise: self.from.advertise.map(\.description))
+        let result: ControllerAddresses? = try? ControllerAddresses(given.following(self.to.options), earlier: self.to.options)
+        return result?.peer == self.from.peer && result?.listen == self.from.listen
+    }
+
+    /// For a command that moves nothing, such as the repetition of one that has lost the workers. Nil if any worker is linked.
+    package static func warning(ofUnused addresses: ControllerAddresses, on machine: Machine) async -> String? {
+        let admin = AdminClient(socket: machine.adminSocket(of: .server))
+        // The steps report a server that does not answer.
+        guard let now = try? await admin.announce(AnnounceRequest(addresses, isDryRun: true)), now.linked.isEmpty,
+            !now.offline.isEmpty
+        else { return nil }
+        return "No worker has a link to this controller. If \(Self.list(now.offline)) should have one, open or forward "
+            + "\(addresses.advertise[0]), or go back to the earlier address."
+    }
+
     /// Asks the running server which workers it can tell; nil if it does not answer. It changes nothing.
-    package func outlook() async -> AnnounceResult? { try? await self.admin.announce(self.request(isDryRun: true)) }
+    package func outlook() async -> AnnounceResult? { try? await self.admin.announce(AnnounceRequest(self.to, isDryRun: true)) }
 
     /// Names the workers that the move would lose; nil if there are none.
     package func warning(_ outlook: AnnounceResult?) -> String? {
@@ -54,7 +72,7 @@ package struct ControllerMove: Sendable {
     /// - Parameter confirm: gets a warning about the workers that have not answered, and throws unless the move is to go on.
     package func announcement(to outlook: AnnounceResult, confirm: @escaping @Sendable (String) throws -> Void) -> Step {
         .task("give the new address to the linked workers (\(outlook.linked.count))") {
-            let silent: [String] = try await self.admin.announce(self.request(isDryRun: false)).unconfirmed
+            let silent: [String] = try await self.admin.announce(AnnounceRequest(self.to, isDryRun: false)).unconfirmed
             guard !silent.isEmpty else { return .done }
             let problem = "\(Self.list(silent)) did not confirm it, and may be cut off"
             try confirm(problem)
@@ -67,7 +85,7 @@ package struct ControllerMove: Sendable {
         .task("wait until the workers that were linked are back") {
             let deadline: ContinuousClock.Instant = .now + Self.returnTimeout
             while true {
-                let now: AnnounceResult = try await self.admin.announce(self.request(isDryRun: true))
+                let now: AnnounceResult = try await self.admin.announce(AnnounceRequest(self.to, isDryRun: true))
                 // A restarted server may not know yet that a worker is offline, so only a link counts while it is the only one.
                 let expected = Set(outlook.linked)
                 let missing: Set<String> =
@@ -84,10 +102,12 @@ package struct ControllerMove: Sendable {
         }
     }
 
-    private func request(isDryRun: Bool) -> AnnounceRequest {
-        AnnounceRequest(
-            addresses: self.to.advertise.map(\.description), port: UInt16(clamping: self.to.listen.port), dryRun: isDryRun)
-    }
-
     private static func list(_ names: [String]) -> String { PrintableText.list(names, limit: Self.namesShown) }
+}
+
+extension AnnounceRequest {
+    fileprivate init(_ addresses: ControllerAddresses, isDryRun: Bool) {
+        self.init(
+            addresses: addresses.advertise.map(\.description), port: UInt16(clamping: addresses.listen.port), dryRun: isDryRun)
+    }
 }

@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import Glibc
 import Identity
 import Settings
 import Support
@@ -20,6 +21,7 @@ package struct SetupPlan: Sendable {
     private var listen: HostPort?
     private var mayBootstrap = false
     private var setsUpNodeNetwork: Bool = false
+    private var isRestartDue: Bool = false
     private var proxyPassword: Secret?
     private var websocketCA: String?
     private var etcdFiles: [EtcdProfile.File: String] = [:]
@@ -149,6 +151,17 @@ package struct SetupPlan: Sendable {
             listen: listen ?? direct, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
     }
 
+    /// A command that was interrupted between its files and the restart leaves a daemon that is older than its record.
+    package mutating func checkForMissedRestart() async {
+        var file = stat()
+        // A daemon that does not answer is started, or reported, by the steps.
+        guard existing.machine.usesSystemd, stat(existing.machine.record(of: existing.role), &file) == 0,
+            let started = try? await admin.status().process.startedAt
+        else { return }
+        let written = Timestamp(milliseconds: Int64(file.st_mtim.tv_sec) * 1_000 + Int64(file.st_mtim.tv_nsec) / 1_000_000)
+        isRestartDue = started < written && written <= .now()
+    }
+
     /// Asks the servers to end the token that this one replaces.
     package var revokeOldToken: @Sendable (_ newToken: String) async throws -> Outcome = { _ in .unchanged }
 
@@ -205,7 +218,7 @@ package struct SetupPlan: Sendable {
         let unit: String = existing.machine.unit(of: existing.role)
         var steps: [Step] = []
         if existing.machine.usesSystemd {
-            steps = [.enable([unit]), .start(unit, isOutdated: replacesToken)]
+            steps = [.enable([unit]), .start(unit, isOutdated: replacesToken || isRestartDue)]
         } else if replacesToken, existing.isRunning {
             steps = [.task("restart \(unit) in place", restartInPlace)]
         }

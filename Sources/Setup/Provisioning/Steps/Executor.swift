@@ -15,6 +15,8 @@ package struct Executor {
     private let machine: Machine
     private let console: (any SetupConsole)?
     private var files: FileChanges
+    /// While a daemon starts or is waited for, Ctrl-C fails the step, so that the command can still put earlier files back.
+    private var interruption: Interruption?
 
     /// - Parameter console: nil to report nothing.
     package init(machine: Machine, isDryRun: Bool, console: (any SetupConsole)?) {
@@ -25,7 +27,12 @@ package struct Executor {
 
     /// Stops at the first step that fails.
     package mutating func run(_ plan: [Step]) async throws {
+        defer { interruption = nil }
         for step in plan {
+            switch step {
+            case .start, .wait: interruption = interruption ?? Interruption()
+            default: interruption = nil
+            }
             var summary = step.summary
             switch step {
             case .save(let path), .backUp(let path): summary += " as \(FileChanges.savedName(of: path))"
@@ -33,6 +40,7 @@ package struct Executor {
             default: break
             }
             if let outcome = try await perform(step) { console?.report(summary, outcome) }
+            try checkInterruption()
         }
     }
 
@@ -73,7 +81,7 @@ package struct Executor {
             return try await perform(offered)
         case .task(_, let work): return files.isDryRun ? .planned : try await work()
         case .wait(let summary, let timeout, let obstacle):
-            return files.isDryRun ? .planned : try await Self.wait(until: summary, timeout, obstacle)
+            return files.isDryRun ? .planned : try await wait(until: summary, timeout, obstacle)
         }
     }
 
@@ -106,10 +114,10 @@ package struct Executor {
         }
     }
 
-    private static func wait(until summary: String, _ timeout: Duration, _ obstacle: () async -> String?) async throws -> Outcome
-    {
+    private func wait(until summary: String, _ timeout: Duration, _ obstacle: () async -> String?) async throws -> Outcome {
         let deadline = ContinuousClock.now + timeout
         while let reason = await obstacle() {
+            try checkInterruption()
             guard ContinuousClock.now < deadline else {
                 throw SetupError(
                     .temporary,
@@ -119,6 +127,10 @@ package struct Executor {
             try await Task.sleep(for: .milliseconds(200))
         }
         return .verified
+    }
+
+    private func checkInterruption() throws {
+        if let interruption, interruption.hasOccurred { throw SetupError(.temporary, "interrupted; repeat this command") }
     }
 }
 

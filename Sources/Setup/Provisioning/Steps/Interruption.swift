@@ -2,12 +2,12 @@ import Glibc
 import Synchronization
 
 /// While it exists, Ctrl-C and SIGTERM are only noted, and the loss of the terminal is ignored.
-final class Interruption {
+package final class Interruption {
     private static let count = Atomic(0)
     private let earlier = Interruption.count.load(ordering: .relaxed)
     private let previous: [(signal: CInt, handler: sig_t?)]
 
-    init() {
+    package init() {
         self.previous =
             [SIGINT, SIGTERM].map { ($0, signal($0) { _ in Interruption.count.add(1, ordering: .relaxed) }) }
             + [SIGHUP, SIGPIPE].map { ($0, signal($0, SIG_IGN)) }
@@ -15,5 +15,5 @@ final class Interruption {
 
     deinit { for (number, handler) in self.previous { signal(number, handler) } }
 
-    var hasOccurred: Bool { Self.count.load(ordering: .relaxed) != self.earlier }
+    package var hasOccurred: Bool { Self.count.load(ordering: .relaxed) != self.earlier }
 }
