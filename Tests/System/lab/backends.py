@@ -14,18 +14,28 @@ from .podnet import REPLY_TIMEOUT, TCP, UDP
 WHO, ECHO = 7100, 7101
 """WHO answers a line with the Node's name and the caller's address; by TCP it then echoes. ECHO returns each datagram."""
 
+# A socat that forks for each datagram loses some. The image has no Perl modules, so AF_INET and SOCK_DGRAM are both a 2.
+_DATAGRAMS = """
+($port, $node) = @ARGV;
+socket(S, 2, 2, 0) && bind(S, pack("S n x12", 2, $port)) or die $!;
+while ($peer = recv(S, $data, 65536, 0)) {
+    send(S, $node ? "$node " . join(".", unpack("x4 C4", $peer)) : $data, 0, $peer);
+}
+"""
 # As the first process, the shell ignores SIGTERM, and so serves for all of its grace period.
 _PROGRAM = f"""
 trap exit USR1
 who='read -r _; echo $NODE $SOCAT_PEERADDR'
-socat -t{REPLY_TIMEOUT} -b65536 UDP4-RECVFROM:{ECHO},fork PIPE &
-socat -t{REPLY_TIMEOUT} UDP4-RECVFROM:{WHO},fork "SYSTEM:$who" &
+perl -e '{_DATAGRAMS}' {ECHO} &
+perl -e '{_DATAGRAMS}' {WHO} $NODE &
 socat -t{REPLY_TIMEOUT} TCP4-LISTEN:{WHO},fork,reuseaddr "SYSTEM:$who; cat" &
 wait
 """
 _PORTS = {"tcp": ("TCP", WHO), "udp": ("UDP", WHO), "echo": ("UDP", ECHO)}
 _SELECTED = "backend"
 _marker_ports = itertools.count(7200)
+# A datagram from a port that was just used would follow its conntrack entry to the earlier endpoint.
+_source_ports = itertools.cycle(range(21_000, 30_000))
 
 
 @dataclass(frozen=True)
@@ -125,7 +135,8 @@ def service(lab, nodes, *backends, **settings):
 @contextlib.contextmanager
 def call(source, address, port="tcp", timeout=REPLY_TIMEOUT):
     """The socket, the Node that has answered, and the source address that it saw."""
-    with source.socket(TCP if port == "tcp" else UDP, timeout=timeout) as caller:
+    kind, source_port = (TCP, 0) if port == "tcp" else (UDP, next(_source_ports))
+    with source.socket(kind, source_port, timeout) as caller:
         caller.connect(address)
         caller.send(b"\n")
         node, seen = caller.recv(100).decode().split()
