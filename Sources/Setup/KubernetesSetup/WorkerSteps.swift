@@ -56,7 +56,9 @@ package enum WorkerSteps {
         }
         if existing.hasKubernetes || !steps.after.isEmpty, existing.record?.nodeIP == nil, machine.isKubernetesNode {
             let stop: String = Distribution.installed(on: machine) == nil ? "run kubeadm reset" : "stop its agent"
-            let details = "This machine is still a Kubernetes node, and will lose its apiserver. Drain it and \(stop) first."
+            let details =
+                "This machine is still a Kubernetes node. If it is one of this cluster, it will lose its apiserver: "
+                + "drain it and \(stop) first."
             steps.first.append(.confirm(question: "Leave anyway?", details: details))
         }
         steps.before.append(.markedLine(nil, in: machine.path("/etc/hosts")))

@@ -37,12 +37,13 @@ def attempt(machine, *arguments):
 
 
 def interrupt(world, machine, arguments, is_due):
-    """Presses Ctrl-C once the condition holds, and returns what the command has said."""
-    process = world.children.start("command", machine.command("gotunnelctl", *arguments), may_end=True)
+    """Presses Ctrl-C again and again once the condition holds."""
+    # A test run in the background of a shell would pass on an ignored SIGINT.
+    command = machine.command("env", "--default-signal=INT", "gotunnelctl", *arguments)
+    process = world.children.start("command", command, may_end=True)
     wait_for("the command has got that far", is_due)
-    machine.run("pkill", "-INT", "--full", f"^gotunnelctl {arguments[0]}")
+    wait_for("it has ended", lambda: machine.attempt("pkill", "-INT", "--full", f"^gotunnelctl {arguments[0]}").returncode)
     assert process.wait(60) != 0
-    return world.children.log_path("command").read_text()
 
 
 @contextmanager
@@ -105,8 +106,8 @@ def test_a_linked_worker_gets_its_configuration_back(world, debs):
         def has_tried_the_proxy():
             return ":3129" in attempt(w1, "status", "--json").stdout
 
-        said = interrupt(world, w1, ["join", "--proxy", "http://203.0.113.1:3129"], has_tried_the_proxy)
-        assert "the earlier configuration was put back" in said
+        interrupt(world, w1, ["join", "--proxy", "http://203.0.113.1:3129"], has_tried_the_proxy)
+        assert [file.read_text() for file in files] == before
         wait_for("it is linked again", lambda: w1.ctl("status")["ready"])
 
 

@@ -133,6 +133,12 @@ def test_a_worker_beside_the_controllers_keeps_its_route_also_when_it_starts_wit
     set_up(world, "c1", advertise=INTERNAL["c1"])
     allow(world)
     wait_for("routes says so", lambda: ways(world, "w1") == {f"{NAS} port {TRANSFER_PORT}": "this machine's own route"})
+    # Version 0.6.0 has stored no route, and a live upgrade resumes its sessions early.
+    file = world["w1"].state / "node-network.json"
+    wait_for("the list is stored", lambda: NAS in file.read_text())
+    file.write_text(file.read_text().replace("provenDefaultRoute", "unknown"))
+    world.upgrade("w1")
+    wait_for("the route is stored again", lambda: "provenDefaultRoute" in file.read_text())
     for name in "w1", "c1":
         world[name].stop()
     world["w1"].start()

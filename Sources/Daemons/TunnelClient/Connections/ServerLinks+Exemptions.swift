@@ -5,7 +5,7 @@ import TunnelTransport
 
 /// Keeps the links out of the node network's device.
 extension ServerLinks {
-    private static let earlierCallerLimit: Int = 16
+    private static let earlierLinkLimit: Int = 16
 
     func exemptLinks(also more: [HostPort] = []) {
         guard let device = self.packets?.device else { return }
@@ -19,17 +19,15 @@ extension ServerLinks {
         func addresses(_ link: HostPort) -> [HostPort] { self.dialledNames[link] ?? [link] }
         device.set(
             NodeInput.Links(
-                servers: Set(servers.flatMap(addresses)), proxies: Set(proxy.map(addresses) ?? []), callers: Set(self.callers),
+                servers: Set(servers.flatMap(addresses)), proxies: Set(proxy.map(addresses) ?? []),
+                callers: self.settings.isDialled ? Set(self.linkEnds) : [],
                 hasOtherWay: hasOtherWay))
     }
 
     func connection(_ connection: ServerConnection, reached address: IPAddress) {
-        if self.settings.isDialled {
-            self.callers = [address] + self.callers.filter { $0 != address }.prefix(Self.earlierCallerLimit)
-            self.exemptLinks()
-        } else {
-            self.packets?.device.noteLink(to: address)
-        }
+        self.linkEnds = [address] + self.linkEnds.filter { $0 != address }.prefix(Self.earlierLinkLimit)
+        if self.settings.isDialled { self.exemptLinks() }
+        self.packets?.device.noteLink(to: address)
     }
 
     /// Looks up the names that a dial resolves by itself: the proxy's, and those of WebSocket fronts. A name keeps its addresses

@@ -86,8 +86,8 @@ final class ServerLinks {
     var pinnedApiservers: Set<HostPort> = []
     /// The addresses of the names that a dial resolves by itself, for the node network.
     var dialledNames: [HostPort: [HostPort]] = [:]
-    /// On a dialled worker: the addresses from which servers have dialled it, the latest first.
-    var callers: [IPAddress] = []
+    /// The servers' addresses on this process's links, the latest first.
+    var linkEnds: [IPAddress] = []
 
     init(
         settings: ClientSettings, dialer: LinkDialer, file: LearnedServersWriter?, namesFile: LinkedNamesFile?,

@@ -30,6 +30,8 @@ extension GotunnelClient {
                 direct.start(with: stored)
             }
             worker.links.exemptLinks(also: learned)
+            // After a live upgrade, the sessions may have resumed already.
+            worker.links.linkEnds.forEach(device.noteLink)
             packets.update(worker.links.connections)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
         }

@@ -37,7 +37,7 @@ extension ServerNodeNetwork {
                     row.via = .ordinaryNode(name)
                     row.reason =
                         self.routing.packetCarriers(of: name).isEmpty
-                        ? "the client of \(name) is not linked, so packets for it take the LAN"
+                        ? "the client of \(name) is not linked, so packets for it take the LAN, from a controller that is in it"
                         : self.routing.nodes?.problem(of: name).map { "on \(name): \($0)" }
                 default: return nil
                 }

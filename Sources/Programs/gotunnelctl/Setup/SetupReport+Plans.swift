@@ -72,6 +72,9 @@ extension SetupReport {
         do {
             try await run(plan.steps(with: extra), on: existing.machine)
         } catch let error as SetupError {
+            // Ctrl-C must not stop the fallback halfway.
+            let interruption = Interruption()
+            defer { withExtendedLifetime(interruption) {} }
             if let wayBack = plan.move?.wayBack, error.kind == .temporary, !"\(error)".contains(wayBack), error != .cancelled {
                 throw SetupError(error.kind, "\(error); or go back with \(wayBack)")
             }

@@ -13,7 +13,11 @@ package final class Interruption {
             + [SIGHUP, SIGPIPE].map { ($0, signal($0, SIG_IGN)) }
     }
 
-    deinit { for (number, handler) in self.previous { signal(number, handler) } }
+    /// After an interruption the command is about to clean up and end, which a further Ctrl-C must not cut short.
+    deinit {
+        guard !self.hasOccurred else { return }
+        for (number, handler) in self.previous { signal(number, handler) }
+    }
 
     package var hasOccurred: Bool { Self.count.load(ordering: .relaxed) != self.earlier }
 }
