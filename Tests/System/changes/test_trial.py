@@ -107,6 +107,10 @@ def test_a_running_kubelet_of_another_cluster_is_left_alone(world):
     commands.run("openssl", "req", "-x509", "-nodes", "-subj", "/CN=other", "-keyout", "/dev/null", "-out", authority)
     serve("w1", KUBELET_PORT)
     assert_not_ready(world.type("w1", *command), "its kubelet belongs to another cluster")
+    # Without a new connection, no server says whether the cluster has this Node.
+    filter_input("c1", "tcp dport 17000 tcp flags syn reject with tcp reset")
+    assert_not_ready(world.type("w1", *command), "its kubelet belongs to another cluster")
+    run("c1", "nft delete table ip other")
     assert arguments.read_text() == ""
     # The Node may have another name than the worker, or have been deleted.
     authority.write_text((world.directory / "api.crt").read_text())

@@ -42,7 +42,8 @@ def interrupt(world, machine, arguments, is_due):
     command = machine.command("env", "--default-signal=INT", "gotunnelctl", *arguments)
     process = world.children.start("command", command, may_end=True)
     wait_for("the command has got that far", is_due)
-    wait_for("it has ended", lambda: machine.attempt("pkill", "-INT", "--full", f"^gotunnelctl {arguments[0]}").returncode)
+    pkill = ["pkill", "-INT", "--full", f"^gotunnelctl {arguments[0]}"]
+    wait_for("it has ended", lambda: machine.attempt(*pkill).returncode, timeout=120)
     assert process.wait(60) != 0
 
 
@@ -119,6 +120,20 @@ def test_an_interrupted_join_leaves_a_dialled_workers_port_open(world, debs):
         move = ["join", world["c1"].invite("w1", "--replace"), "--listen", ":17555"]
         interrupt(world, w1, move, lambda: w1.run("ss", "-Hltn", "sport = 17555"))
         assert "17100/tcp" in w1.run("ufw", "status")
+
+
+def test_ctrl_c_between_the_firewall_and_the_restart_leaves_no_port_closed(world, debs):
+    with machine_with_ufw(world, debs, "c1", C1, "server") as c1:
+        c1.ctl("init", "--advertise", C1)
+        presser = c1.path("/run/presser/systemctl")
+        presser.parent.mkdir()
+        presser.write_text('#!/bin/sh\ntest "$1" != is-enabled || kill -INT $PPID\nexec /bin/systemctl "$@"\n')
+        presser.chmod(0o755)
+        path = "PATH=/run/presser:/usr/sbin:/usr/bin:/bin"
+        ended = c1.attempt("env", "--default-signal=INT", path, "gotunnelctl", "readdress", "--advertise", f"{C1}:8443")
+        assert (ended.returncode, "interrupted" in ended.stderr) == (75, True), ended
+        assert "8443/tcp" in c1.run("ufw", "status")
+        assert ":8443" in c1.run("ss", "-Hltn")
 
 
 def test_a_repeated_readdress_makes_up_for_the_restart(world, debs):

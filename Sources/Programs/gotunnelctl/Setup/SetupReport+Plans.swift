@@ -70,7 +70,7 @@ extension SetupReport {
         let fallback: SetupFallback? = await SetupFallback(plan, over: existing)
         let earlierNeeds: FirewallNeeds? = fallback == nil ? nil : FirewallNeeds(ofConfigured: existing)
         do {
-            try await run(plan.steps(with: extra), on: existing.machine)
+            try await run(plan.steps(with: extra, hasFallback: fallback != nil), on: existing.machine)
         } catch let error as SetupError {
             // Ctrl-C must not stop the fallback halfway.
             let interruption = Interruption()

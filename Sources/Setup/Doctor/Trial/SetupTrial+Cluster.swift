@@ -39,14 +39,14 @@ extension SetupTrial {
         guard case .client(let status) = try await self.admin.status() else { return .skipped("no client answers") }
         let agent = NodeAgent(on: self.machine, status: status, routes: try await self.admin.routes())
         // A kubelet's file may be left from another cluster, until `kubeadm reset`. A server before 0.7.0 does not say.
-        let isNode: Bool? = (try? await self.callBack(.random(in: Probe.tags)))?.isNode
-        if let isNode, !isNode, self.record.nodeNetwork != nil, await self.isOfAnotherCluster(agent) {
-            return .failed(
-                "its kubelet belongs to another cluster, whose overlay the node network stops: this cluster has no Node "
-                    + "\(self.record.name), and another CA; to move the machine, drain it and run kubeadm reset, or uninstall its agent"
-            )
+        let isNode: Bool = (try? await self.callBack(.random(in: Probe.tags)))?.isNode ?? false
+        if !isNode, self.record.nodeNetwork != nil, await self.isOfAnotherCluster(agent) {
+            // The trial is not repeated, because one lost connection could then let it pass.
+            throw Failure(
+                reason: "its kubelet belongs to another cluster, whose overlay the node network stops: it does not trust this "
+                    + "cluster's apiserver; to move the machine, drain it and run kubeadm reset, or uninstall its agent")
         }
-        let targets: [HostPort] = agent.apiservers(endpointHost: self.record.apiserverHost, isNode: isNode ?? false)
+        let targets: [HostPort] = agent.apiservers(endpointHost: self.record.apiserverHost, isNode: isNode)
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
             + "admits the port from node_cidr"
@@ -62,8 +62,10 @@ extension SetupTrial {
         let verifying = TLSProbe(timeout: Self.timeout, trusting: authorities)
         let trusting = TLSProbe(timeout: Self.timeout)
         return await agent.clusterApiservers(endpointHost: self.record.apiserverHost).concurrentMap { target -> Bool in
+            // The first handshake alone may have failed because the apiserver was just starting.
             guard case .handshakeFailed = await verifying.handshake(with: target),
-                case .connected = await trusting.handshake(with: target)
+                case .connected = await trusting.handshake(with: target),
+                case .handshakeFailed = await verifying.handshake(with: target)
             else { return false }
             return true
         }.contains(true)

@@ -165,10 +165,24 @@ package struct SetupPlan: Sendable {
     /// Asks the servers to end the token that this one replaces.
     package var revokeOldToken: @Sendable (_ newToken: String) async throws -> Outcome = { _ in .unchanged }
 
-    package func steps(with extra: ExtraSteps = ExtraSteps()) throws -> [Step] {
+    /// - Parameter hasFallback: whether a `SetupFallback` will judge the result.
+    package func steps(with extra: ExtraSteps = ExtraSteps(), hasFallback: Bool = false) throws -> [Step] {
+        var change: [Step] = try fileSteps(with: extra.before) + startSteps
+        var rest: [Step] = leavesDaemonRunning ? [wait] : []
+        // Only the whole wait shows whether a worker's new files get a link. A server's have passed once it has started.
+        if hasFallback, existing.role == .client {
+            change += rest
+            rest = []
+        }
+        // Halfway, a running daemon may have a closed port, or files that nothing has tried.
+        if existing.machine.usesSystemd, existing.isRunning { change = [.uninterrupted(change)] }
+        return extra.first + change + rest + revocationSteps + (leavesDaemonRunning ? extra.after : [])
+    }
+
+    private func fileSteps(with extra: [Step]) throws -> [Step] {
         let machine = existing.machine
         let role = existing.role
-        var steps = extra.first
+        var steps: [Step] = []
         if formerName != nil {
             // A stop, because a restart would hand the former name's sessions over. The id may be a cloned disk's.
             steps += [.disable([machine.unit(of: role)]), .remove("\(existing.stateDirectory)/\(InstallationID.fileName)")]
@@ -195,10 +209,10 @@ package struct SetupPlan: Sendable {
             etcdFiles[file].map { .file(machine.secret(file), contents: $0, mode: 0o600, ifDifferent: .replace) }
         }
         // The record comes after all other files: once it exists, a second run does not ask the servers again.
-        steps += extra.before
+        steps += extra
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))
         if existing.pendingJoin != nil, !replacesToken { steps.append(.remove(machine.pendingJoin(of: role))) }
-        return steps + startSteps + (leavesDaemonRunning ? extra.after : [])
+        return steps
     }
 
     /// What only the server's first start after this command is to do.
@@ -212,23 +226,21 @@ package struct SetupPlan: Sendable {
             + files.map { .file($0.path, contents: $0.contents, mode: 0o600, ifDifferent: .keep) }
     }
 
-    /// An old token ends only once the daemon works with the new one. Until then the pending join stays, so that a repeated
-    /// command continues here.
     private var startSteps: [Step] {
         let unit: String = existing.machine.unit(of: existing.role)
-        var steps: [Step] = []
-        if existing.machine.usesSystemd {
-            steps = [.enable([unit]), .start(unit, isOutdated: replacesToken || isRestartDue)]
-        } else if replacesToken, existing.isRunning {
-            steps = [.task("restart \(unit) in place", restartInPlace)]
-        }
-        if leavesDaemonRunning { steps.append(wait) }
-        guard replacesToken else { return steps }
+        if existing.machine.usesSystemd { return [.enable([unit]), .start(unit, isOutdated: replacesToken || isRestartDue)] }
+        return replacesToken && existing.isRunning ? [.task("restart \(unit) in place", restartInPlace)] : []
+    }
+
+    /// An old token ends only once the daemon works with the new one. Until then the pending join stays, so that a repeated
+    /// command continues here.
+    private var revocationSteps: [Step] {
+        guard replacesToken else { return [] }
         let revocation = Step.task("revoke the old token") {
             await awaitResumedSessions()
             return try await revokeOldToken(secret)
         }
-        return steps + [revocation, .remove(existing.machine.pendingJoin(of: .client))]
+        return [revocation, .remove(existing.machine.pendingJoin(of: .client))]
     }
 
     private var admin: AdminClient { AdminClient(socket: existing.machine.adminSocket(of: existing.role), timeout: .seconds(5)) }

@@ -15,7 +15,7 @@ package struct Executor {
     private let machine: Machine
     private let console: (any SetupConsole)?
     private var files: FileChanges
-    /// While a daemon starts or is waited for, Ctrl-C fails the step, so that the command can still put earlier files back.
+    /// Nil outside `Step.uninterrupted`.
     private var interruption: Interruption?
 
     /// - Parameter console: nil to report nothing.
@@ -27,12 +27,7 @@ package struct Executor {
 
     /// Stops at the first step that fails.
     package mutating func run(_ plan: [Step]) async throws {
-        defer { interruption = nil }
         for step in plan {
-            switch step {
-            case .start, .wait: interruption = interruption ?? Interruption()
-            default: interruption = nil
-            }
             var summary = step.summary
             switch step {
             case .save(let path), .backUp(let path): summary += " as \(FileChanges.savedName(of: path))"
@@ -40,7 +35,6 @@ package struct Executor {
             default: break
             }
             if let outcome = try await perform(step) { console?.report(summary, outcome) }
-            try checkInterruption()
         }
     }
 
@@ -82,6 +76,12 @@ package struct Executor {
         case .task(_, let work): return files.isDryRun ? .planned : try await work()
         case .wait(let summary, let timeout, let obstacle):
             return files.isDryRun ? .planned : try await wait(until: summary, timeout, obstacle)
+        case .uninterrupted(let steps):
+            interruption = Interruption()
+            defer { interruption = nil }
+            try await run(steps)
+            if isInterrupted { throw SetupError(.temporary, "interrupted; repeat this command") }
+            return nil
         }
     }
 
@@ -116,8 +116,12 @@ package struct Executor {
 
     private func wait(until summary: String, _ timeout: Duration, _ obstacle: () async -> String?) async throws -> Outcome {
         let deadline = ContinuousClock.now + timeout
+        var hasExplained: Bool = false
         while let reason = await obstacle() {
-            try checkInterruption()
+            if isInterrupted, !hasExplained {
+                console?.show("Stopping now could cut this machine off. The wait ends within \(DurationText.format(timeout)).")
+                hasExplained = true
+            }
             guard ContinuousClock.now < deadline else {
                 throw SetupError(
                     .temporary,
@@ -129,9 +133,7 @@ package struct Executor {
         return .verified
     }
 
-    private func checkInterruption() throws {
-        if let interruption, interruption.hasOccurred { throw SetupError(.temporary, "interrupted; repeat this command") }
-    }
+    private var isInterrupted: Bool { interruption?.hasOccurred ?? false }
 }
 
 extension Outcome {

@@ -36,6 +36,8 @@ package enum Step: Sendable {
     case task(String, @Sendable () async throws -> Outcome)
     /// Polls until `obstacle` returns nil; its last result explains a timeout. The summary continues "wait until".
     case wait(String, timeout: Duration, obstacle: @Sendable () async -> String?)
+    /// Steps that would strand the machine if they stopped halfway. Ctrl-C takes effect after the last, so none may ask a question.
+    case uninterrupted([Step])
 
     /// What the step does, as an imperative phrase. It never includes a file's contents.
     package var summary: String {
@@ -53,6 +55,7 @@ package enum Step: Sendable {
         case .offer(let step, _, _, _): step.summary
         case .task(let summary, _): summary
         case .wait(let summary, _, _): "wait until \(summary)"
+        case .uninterrupted(let steps): steps.map(\.summary).joined(separator: ", ")
         }
     }
 }
