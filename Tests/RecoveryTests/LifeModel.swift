@@ -108,7 +108,8 @@ struct LifeModel: Equatable {
     mutating func remove(_ name: String) {
         let worker = self.workers.removeValue(forKey: name)
         self.ephemeralSince[name] = nil
-        if let address = self.addresses.removeValue(forKey: name), worker?.ephemeral == nil { self.released[name] = address }
+        if let address = self.addresses.removeValue(forKey: name) { self.released[name] = address }
+        if worker?.ephemeral != nil || worker?.nodeIP != nil { self.released[name] = nil }
     }
 
     /// Adds what is missing and free.

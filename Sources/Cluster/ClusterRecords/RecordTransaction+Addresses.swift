@@ -78,15 +78,16 @@ extension RecordTransaction {
     mutating func releaseAddress(ofWorker name: String) -> Bool {
         let key = AddressHolder.worker(name).key
         // The read makes a revocation conflict with an assignment that this server has not seen yet.
-        guard let record = NodeAddressRecord(self.read(key)), record.released == nil else { return false }
-        // With the quarantine, an autoscaler would use up the range.
-        guard self.records.worker(name)?.ephemeralSeconds == nil else {
+        guard let record = NodeAddressRecord(self.read(key)) else { return false }
+        let worker: MachineRecord? = self.records.worker(name)
+        // With the quarantine, an autoscaler would use up the range, and an ordinary Node would count as the worker that it was.
+        if worker?.ephemeralSeconds != nil || worker?.place.nodeIP != nil {
             self.write(key, nil)
             self.write(Self.key(of: record.address), nil)
-            return true
+        } else if record.released == nil {
+            self.write(key, NodeAddressRecord(address: record.address, released: self.now).bytes)
         }
-        self.write(key, NodeAddressRecord(address: record.address, released: self.now).bytes)
-        return true
+        return record.released == nil
     }
 
     /// Puts a former controller's address into quarantine.
