@@ -139,6 +139,7 @@ import Testing
         assignment.announced = [ip("203.0.113.11"): ip("10.0.0.11")]
         assignment.hostPorts = [ip("10.0.0.11"): [PortRange(22...22), PortRange(5_000...5_010)]]
         assignment.provenDefaultRoute = NextHops(interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
+        assignment.callers = [ip("10.0.0.11"), ip("fd00::11")]
         try file.save(assignment)
         #expect(file.load() == assignment)
         let text = #"{"version":1,"address":"198.19.0.1","ranges":["198.19.0.0/16"],"hosts":[],"fallbacks":[]}"#

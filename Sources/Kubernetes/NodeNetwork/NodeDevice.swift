@@ -202,6 +202,7 @@ package final class NodeDevice: Sendable {
         let before: State = self.state.withLock { $0 }
         guard var assignment = before.assignment, before.phase != .released else { return }
         assignment.provenDefaultRoute = before.provenDefaultRoute
+        if case .client(let links) = before.side { assignment.callers = links.callers }
         let input = NodeInput(
             assignment: assignment, side: before.side, intercept: self.intercept, ownPorts: self.settings.allowedPorts,
             podRanges: before.podRanges, fallback: before.isUpgrading ? .suspended : before.fallback)

@@ -166,6 +166,25 @@ def test_nothing_leaves_while_the_vpn_to_the_controllers_is_down(world, routes):
         world["w1"].start()
 
 
+def test_a_vpns_route_with_the_uplinks_next_hop_proves_no_default_route(world):
+    """IPsec has no device of its own, so strongSwan's route names the uplink's gateway."""
+    lay_out(world, "c1")
+    world.cable("trunk", router="10.9.0.2", office="10.9.0.1")
+    run("router", "ip route add 10.0.0.0/24 via 10.9.0.1")
+    run("office", "ip route add 192.168.1.0/24 via 10.9.0.2")
+    run("c1", "ip route add 192.168.1.0/24 via 10.0.0.1")
+    run("w1", "ip route add 10.0.0.0/16 via 192.168.1.1 table 220", "ip rule add priority 220 lookup 220")
+    set_up(world, "c1", advertise=INTERNAL["c1"])
+    allow(world)
+    wait_for("routes says so", lambda: ways(world, "w1") == {f"{NAS} port {TRANSFER_PORT}": "this machine's own route"})
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS} meta l4proto udp")
+    run("router", "ip link delete trunk")
+    run("w1", "ip route flush table 220")
+    world.wait_for_links("w1", 0)
+    assert not ask("w1", NAS, TRANSFER_PORT, socket.SOCK_DGRAM, timeout=0.5).startswith("nas")
+    assert leaked() == 0
+
+
 @pytest.mark.parametrize("kind", ["unreachable", "blackhole"])
 def test_pods_get_their_replies_on_a_worker_that_blocks_the_default_route(world, kind):
     lay_out(world, "c1")

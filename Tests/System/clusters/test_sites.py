@@ -35,6 +35,13 @@ def test_a_worker_one_router_away_keeps_a_controllers_other_ports(world, options
     for version in 4, 6:
         world.wait_until_connected("w1", "c1", version)
         assert ask("w1", C1[version], SSH_PORT) == f"c1 {own[version]}"
+    # No server dials it now.
+    for name in "c1", "w1":
+        world[name].stop()
+    world["w1"].start()
+    wait_for("it has set its rules again", world["w1"].node_address)
+    for version in 4, 6:
+        assert ask("w1", C1[version], SSH_PORT) == f"c1 {own[version]}"
 
 
 @pytest.mark.long
@@ -51,6 +58,17 @@ def test_a_node_that_was_a_worker_by_mistake_becomes_an_ordinary_node(world):
     world.join("n1", "--node-ip", "10.0.0.21")
     for version in 4, 6:
         world.wait_until_connected("w1", "n1", version)
+
+    # Once it is revoked, it is a Node without gotunnel, and not the former worker.
+    world["c1"].ctl("revoke", "n1", "--yes")
+    world["n1"].stop()
+    for name in "c1", "w1":
+        world[name].stop()
+    file = world["w1"].state / "node-network.json"
+    file.unlink()
+    for name in "c1", "w1":
+        world[name].start()
+    wait_for("w1 is told of it as a host", lambda: file.exists() and '"10.0.0.21"' in file.read_text())
 
 
 @pytest.mark.long

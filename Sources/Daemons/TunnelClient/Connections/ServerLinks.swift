@@ -86,7 +86,7 @@ final class ServerLinks {
     var pinnedApiservers: Set<HostPort> = []
     /// The addresses of the names that a dial resolves by itself, for the node network.
     var dialledNames: [HostPort: [HostPort]] = [:]
-    /// The servers' addresses on this process's links, the latest first.
+    /// The servers' addresses on the links so far, the latest first.
     var linkEnds: [IPAddress] = []
 
     init(

@@ -29,9 +29,11 @@ extension GotunnelClient {
                 worker.pinger = PathPinger(servers: worker.links, direct: direct, workerSwitch: packets.workerSwitch)
                 direct.start(with: stored)
             }
-            worker.links.exemptLinks(also: learned)
             // After a live upgrade, the sessions may have resumed already.
             worker.links.linkEnds.forEach(device.noteLink)
+            // Otherwise a near controller would count as unreachable until it dials, and the pods' connections to it would hang.
+            worker.links.linkEnds += device.assignment?.callers ?? []
+            worker.links.exemptLinks(also: learned)
             packets.update(worker.links.connections)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
         }

@@ -55,7 +55,7 @@ struct HostFacts: Sendable, Equatable {
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
-    /// The links' addresses to which the kernel takes the same next hops as to the internet, and not a VPN's, say.
+    /// The links' addresses to which the kernel takes a default route, each with that route's next hops.
     let linksByDefaultRoute: [IPAddress: NextHops]
     let connectivity: Connectivity
     let otherRules: OtherRules

@@ -46,13 +46,11 @@ struct HostSurvey {
         let routes: [Route] = self.routes.filter { AddressFamily($0.destination.network) == family && tables.contains($0.table) }
         var linkRoutes: [Route] = []
         var linksByDefaultRoute: [IPAddress: NextHops] = [:]
-        let usual: NextHops? = try self.ownRoute(to: family.anyOnTheInternet, Self.exemptFlow).map(self.nextHops)
         for link in self.input.links.addresses {
             guard let route = try self.ownRoute(to: link, Self.exemptFlow) else { continue }
             linkRoutes.append(route)
-            if AddressFamily(link) == family, let usual, usual.covers(self.nextHops(of: route)) {
-                linksByDefaultRoute[link] = usual
-            }
+            guard AddressFamily(link) == family, route.destination.isDefault else { continue }
+            linksByDefaultRoute[link] = NextHops(interfaces: Set(self.names(of: route.exits)), gateways: Set(route.gateways))
         }
         var inEffect: [HostFacts.OwnRoute] = []
         for route in routes where try self.isInEffect(route) {
@@ -73,10 +71,6 @@ struct HostSurvey {
     }
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }
-
-    private func nextHops(of route: Route) -> NextHops {
-        NextHops(interfaces: Set(self.names(of: route.exits)), gateways: Set(route.gateways))
-    }
 
     /// A table may serve only some sources or marks, or come behind a VPN's default route. The kernel knows.
     private func isInEffect(_ route: Route) throws(KernelError) -> Bool {

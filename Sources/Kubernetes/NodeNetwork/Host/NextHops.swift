@@ -4,9 +4,4 @@ import Addresses
 struct NextHops: Sendable, Equatable {
     let interfaces: Set<String>
     let gateways: Set<IPAddress>
-
-    /// A default route also covers the route to its own subnet, which needs no gateway.
-    func covers(_ other: NextHops) -> Bool {
-        self.interfaces.isSuperset(of: other.interfaces) && self.gateways.isSuperset(of: other.gateways)
-    }
 }

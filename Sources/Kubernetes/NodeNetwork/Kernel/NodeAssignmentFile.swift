@@ -24,6 +24,7 @@ package struct NodeAssignmentFile: Sendable {
         var announced: [String: String]?
         var hostPorts: [StoredHostPorts]?
         var provenDefaultRoute: StoredNextHops?
+        var callers: [String]?
     }
 
     private struct StoredNextHops: Codable, Sendable {
@@ -70,6 +71,7 @@ package struct NodeAssignmentFile: Sendable {
         assignment.provenDefaultRoute = document.provenDefaultRoute.map { stored in
             NextHops(interfaces: Set(stored.interfaces), gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
         }
+        assignment.callers = Set(document.callers?.compactMap { IPAddress($0) } ?? [])
         assignment.controllers = addresses(document.controllers ?? [])
         for (announced, node) in document.announced ?? [:] {
             if let announced = addresses([announced]).first { assignment.announced[announced] = addresses([node]).first }
@@ -106,6 +108,7 @@ package struct NodeAssignmentFile: Sendable {
         document.provenDefaultRoute = assignment.provenDefaultRoute.map {
             StoredNextHops(interfaces: $0.interfaces.sorted(), gateways: $0.gateways.map(\.description).sorted())
         }
+        if !assignment.callers.isEmpty { document.callers = assignment.callers.map(\.description).sorted() }
         if !assignment.lanHosts.isEmpty {
             document.lanHosts = assignment.lanHosts.map {
                 StoredLANHost(range: "\($0.range)", ports: $0.ports.map(\.description))

@@ -37,6 +37,8 @@ package struct NodeAssignment: Sendable, Equatable {
     package var gateway: String?
     /// On a worker: the last default route that has carried a link to a private address. `NodeDevice` fills it in.
     var provenDefaultRoute: NextHops?
+    /// On a dialled worker: `NodeInput.Links.callers`, for the next process. `NodeDevice` fills it in.
+    package internal(set) var callers: Set<IPAddress> = []
     /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
     /// This maps each host to its IPv6 InternalIP.
