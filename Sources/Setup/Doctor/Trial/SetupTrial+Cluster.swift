@@ -40,7 +40,8 @@ extension SetupTrial {
         let agent = NodeAgent(on: self.machine, status: status, routes: try await self.admin.routes())
         // A kubelet's file may be left from another cluster, until `kubeadm reset`. A server before 0.7.0 does not say.
         let isNode: Bool = (try? await self.callBack(.random(in: Probe.tags)))?.isNode ?? false
-        if !isNode, self.record.nodeNetwork != nil, await self.isOfAnotherCluster(agent) {
+        let authorities: [String] = isNode || self.record.nodeNetwork == nil ? [] : agent.authoritiesInUse
+        if !authorities.isEmpty, await self.isOfAnotherCluster(agent, trusting: authorities) {
             // The trial is not repeated, because one lost connection could then let it pass.
             throw Failure(
                 reason: "its kubelet belongs to another cluster, whose overlay the node network stops: it does not trust this "
@@ -50,15 +51,13 @@ extension SetupTrial {
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
             + "admits the port from node_cidr"
-        return await Self.handshake(with: targets, remedy: remedy)
+        return await Self.handshake(with: targets, trusting: authorities, remedy: remedy)
             ?? .skipped("intercept_apiserver is false")
     }
 
     /// Whether an apiserver answers, but with a certificate that the running kubelet would refuse. One address is enough, because
     /// the other cluster's kube-proxy takes the ClusterIP to its own apiserver.
-    private func isOfAnotherCluster(_ agent: NodeAgent) async -> Bool {
-        let authorities: [String] = agent.authoritiesInUse
-        guard !authorities.isEmpty else { return false }
+    private func isOfAnotherCluster(_ agent: NodeAgent, trusting authorities: [String]) async -> Bool {
         let verifying = TLSProbe(timeout: Self.timeout, trusting: authorities)
         let trusting = TLSProbe(timeout: Self.timeout)
         return await agent.clusterApiservers(endpointHost: self.record.apiserverHost).concurrentMap { target -> Bool in
@@ -72,8 +71,9 @@ extension SetupTrial {
     }
 
     /// Nil without a target.
-    private static func handshake(with targets: [HostPort], remedy: String) async -> Result? {
-        let probe = TLSProbe(timeout: Self.timeout)
+    private static func handshake(with targets: [HostPort], trusting authorities: [String] = [], remedy: String) async -> Result?
+    {
+        let probe = TLSProbe(timeout: Self.timeout, trusting: authorities)
         return await targets.concurrentMap { target -> Result in
             let reason: String
             switch await probe.handshake(with: target) {
