@@ -34,7 +34,7 @@ struct Machine {
     var interfaceNames: [UInt32: String] = [:]
     var routes: [HostFacts.OwnRoute] = []
     var defaultRoute = HostFacts.DefaultRoute.present
-    var linksByDefaultRoute: [IPAddress: NextHops] = [:]
+    var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
     var connectivity = HostFacts.Connectivity.online
     var priorities = RulePriorities()
 
@@ -78,8 +78,8 @@ struct Machine {
     /// Its servers answer, and the default route leads to them.
     mutating func linkByDefaultRoute(on interface: String = "eth0") {
         let addresses = self.input.links.addresses
-        let nextHops = NextHops(interfaces: [interface], gateways: self.networks.gateways)
-        for address in addresses { self.linksByDefaultRoute[address] = nextHops }
+        let route = DefaultRouteEntry(table: 254, length: 0, interfaces: [interface], gateways: self.networks.gateways)
+        for address in addresses { self.linksByDefaultRoute[address] = route }
         self.assignment.provenDefaultRoute = self.plan.defaultRoute(provenBy: Set(addresses))
     }
 

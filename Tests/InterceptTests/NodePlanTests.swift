@@ -138,7 +138,8 @@ import Testing
         assignment.controllers = [ip("10.0.0.11")]
         assignment.announced = [ip("203.0.113.11"): ip("10.0.0.11")]
         assignment.hostPorts = [ip("10.0.0.11"): [PortRange(22...22), PortRange(5_000...5_010)]]
-        assignment.provenDefaultRoute = NextHops(interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
+        assignment.provenDefaultRoute = DefaultRouteEntry(
+            table: 254, length: 0, interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
         assignment.callers = [ip("10.0.0.11"), ip("fd00::11")]
         try file.save(assignment)
         #expect(file.load() == assignment)

@@ -74,7 +74,9 @@ import Testing
     @Test mutating func onlyTheDefaultRouteThatHasCarriedALinkKeepsAListedHost() throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
         self.machine.dial("10.0.0.11:17000")
-        let withoutVPN = [ip("10.0.0.11"): NextHops(interfaces: ["eth0"], gateways: [ip("192.168.1.1")])]
+        let withoutVPN = [
+            ip("10.0.0.11"): DefaultRouteEntry(table: 254, length: 0, interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
+        ]
         #expect(self.machine.plan.defaultRoute(provenBy: [ip("10.0.0.11")]) == nil)
         self.machine.linksByDefaultRoute = withoutVPN
         #expect(self.machine.plan.defaultRoute(provenBy: []) == nil)

@@ -31,7 +31,7 @@ package final class NodeDevice: Sendable {
         var hasServerLink: Bool = true
         /// The addresses at which a server has answered since the last check that succeeded.
         var newLinks: Set<IPAddress> = []
-        var provenDefaultRoute: NextHops?
+        var provenDefaultRoute: DefaultRouteEntry?
         /// Why there is no assignment.
         var absence = "no server has assigned an address yet"
         var isRefused = false

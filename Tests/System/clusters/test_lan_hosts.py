@@ -166,14 +166,16 @@ def test_nothing_leaves_while_the_vpn_to_the_controllers_is_down(world, routes):
         world["w1"].start()
 
 
-def test_a_vpns_route_with_the_uplinks_next_hop_proves_no_default_route(world):
+@pytest.mark.parametrize("destination", ["10.0.0.0/16", "default"])
+def test_a_vpns_route_with_the_uplinks_next_hop_does_not_prove_the_uplinks_route(world, destination):
     """IPsec has no device of its own, so strongSwan's route names the uplink's gateway."""
     lay_out(world, "c1")
     world.cable("trunk", router="10.9.0.2", office="10.9.0.1")
     run("router", "ip route add 10.0.0.0/24 via 10.9.0.1")
     run("office", "ip route add 192.168.1.0/24 via 10.9.0.2")
     run("c1", "ip route add 192.168.1.0/24 via 10.0.0.1")
-    run("w1", "ip route add 10.0.0.0/16 via 192.168.1.1 table 220", "ip rule add priority 220 lookup 220")
+    run("w1", f"ip route add {destination} via 192.168.1.1 table 220", "ip rule add priority 220 lookup 220",
+        "ip route add throw 10.244.0.0/16 table 220")
     set_up(world, "c1", advertise=INTERNAL["c1"])
     allow(world)
     wait_for("routes says so", lambda: ways(world, "w1") == {f"{NAS} port {TRANSFER_PORT}": "this machine's own route"})

@@ -3,6 +3,7 @@
 import pytest
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import SSH_PORT, ask, assert_saved_ruleset_loads, run, serve
+from tunnelkit.topology import INTERNET
 
 from . import office
 
@@ -42,6 +43,21 @@ def test_a_worker_one_router_away_keeps_a_controllers_other_ports(world, options
     wait_for("it has set its rules again", world["w1"].node_address)
     for version in 4, 6:
         assert ask("w1", C1[version], SSH_PORT) == f"c1 {own[version]}"
+
+
+@pytest.mark.long
+def test_a_dialled_worker_that_has_moved_away_stops_sending_to_a_controller_by_itself(world):
+    world.host("c1", C1[4])
+    world.host("w1", "10.0.1.32")
+    serve("c1", SSH_PORT)
+    world.init("c1")
+    world.join("w1", "--dial", "10.0.1.32")
+    world.wait_until_connected("w1", "c1")
+    assert ask("w1", C1[4], SSH_PORT) == "c1 10.0.1.32"
+    world["w1"].stop()
+    run(INTERNET, "nft table ip far { chain out { type nat hook postrouting priority 90 ; tcp dport 17100 snat to 10.0.1.1 ; } ; }")
+    world["w1"].start()
+    wait_for("the port is closed to it", lambda: not ask("w1", C1[4], SSH_PORT, timeout=1).startswith("c1"), timeout=90)
 
 
 @pytest.mark.long

@@ -6,6 +6,8 @@ import TunnelTransport
 /// Keeps the links out of the node network's device.
 extension ServerLinks {
     private static let earlierLinkLimit: Int = 16
+    /// Once one server has dialled, the others that run do so within this time.
+    private static let callerGrace: TimeAmount = .seconds(30)
 
     func exemptLinks(also more: [HostPort] = []) {
         guard let device = self.packets?.device else { return }
@@ -20,7 +22,7 @@ extension ServerLinks {
         device.set(
             NodeInput.Links(
                 servers: Set(servers.flatMap(addresses)), proxies: Set(proxy.map(addresses) ?? []),
-                callers: self.settings.isDialled ? Set(self.linkEnds) : [],
+                callers: self.settings.isDialled ? self.earlierCallers.union(self.linkEnds) : [],
                 hasOtherWay: hasOtherWay))
     }
 
@@ -28,6 +30,16 @@ extension ServerLinks {
         self.linkEnds = [address] + self.linkEnds.filter { $0 != address }.prefix(Self.earlierLinkLimit)
         if self.settings.isDialled { self.exemptLinks() }
         self.packets?.device.noteLink(to: address)
+        self.expireEarlierCallers()
+    }
+
+    /// The machine may have moved since the previous process. That shows only once a server has dialled.
+    func expireEarlierCallers() {
+        guard !self.earlierCallers.isEmpty, !self.linkEnds.isEmpty else { return }
+        self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.callerGrace) {
+            self.earlierCallers = []
+            self.exemptLinks()
+        }
     }
 
     /// Looks up the names that a dial resolves by itself: the proxy's, and those of WebSocket fronts. A name keeps its addresses

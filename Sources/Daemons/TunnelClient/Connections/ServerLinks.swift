@@ -86,8 +86,11 @@ final class ServerLinks {
     var pinnedApiservers: Set<HostPort> = []
     /// The addresses of the names that a dial resolves by itself, for the node network.
     var dialledNames: [HostPort: [HostPort]] = [:]
-    /// The servers' addresses on the links so far, the latest first.
+    /// The servers' addresses on this process's links, the latest first.
     var linkEnds: [IPAddress] = []
+    /// The same from the previous process of a dialled worker. Without them, a near controller would count as unreachable until it
+    /// dials, and the pods' connections to it would hang.
+    var earlierCallers: Set<IPAddress> = []
 
     init(
         settings: ClientSettings, dialer: LinkDialer, file: LearnedServersWriter?, namesFile: LinkedNamesFile?,

@@ -31,8 +31,8 @@ extension GotunnelClient {
             }
             // After a live upgrade, the sessions may have resumed already.
             worker.links.linkEnds.forEach(device.noteLink)
-            // Otherwise a near controller would count as unreachable until it dials, and the pods' connections to it would hang.
-            worker.links.linkEnds += device.assignment?.callers ?? []
+            worker.links.earlierCallers = device.assignment?.callers ?? []
+            worker.links.expireEarlierCallers()
             worker.links.exemptLinks(also: learned)
             packets.update(worker.links.connections)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)

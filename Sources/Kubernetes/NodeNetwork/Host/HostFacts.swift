@@ -55,8 +55,8 @@ struct HostFacts: Sendable, Equatable {
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
-    /// The links' addresses to which the kernel takes a default route, each with that route's next hops.
-    let linksByDefaultRoute: [IPAddress: NextHops]
+    /// The links' addresses to which the kernel takes a default route, each with that route.
+    let linksByDefaultRoute: [IPAddress: DefaultRouteEntry]
     let connectivity: Connectivity
     let otherRules: OtherRules
 

@@ -45,12 +45,14 @@ struct HostSurvey {
         let tables: Set<UInt32> = Set(rules.compactMap(\.table)).union([Route.mainTable])
         let routes: [Route] = self.routes.filter { AddressFamily($0.destination.network) == family && tables.contains($0.table) }
         var linkRoutes: [Route] = []
-        var linksByDefaultRoute: [IPAddress: NextHops] = [:]
+        var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
         for link in self.input.links.addresses {
             guard let route = try self.ownRoute(to: link, Self.exemptFlow) else { continue }
             linkRoutes.append(route)
             guard AddressFamily(link) == family, route.destination.isDefault else { continue }
-            linksByDefaultRoute[link] = NextHops(interfaces: Set(self.names(of: route.exits)), gateways: Set(route.gateways))
+            linksByDefaultRoute[link] = DefaultRouteEntry(
+                table: route.table, length: route.destination.length, interfaces: Set(self.names(of: route.exits)),
+                gateways: Set(route.gateways))
         }
         var inEffect: [HostFacts.OwnRoute] = []
         for route in routes where try self.isInEffect(route) {

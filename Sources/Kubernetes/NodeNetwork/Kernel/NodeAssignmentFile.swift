@@ -23,11 +23,13 @@ package struct NodeAssignmentFile: Sendable {
         var controllers: [String]?
         var announced: [String: String]?
         var hostPorts: [StoredHostPorts]?
-        var provenDefaultRoute: StoredNextHops?
+        var provenDefaultRoute: StoredRoute?
         var callers: [String]?
     }
 
-    private struct StoredNextHops: Codable, Sendable {
+    private struct StoredRoute: Codable, Sendable {
+        var table: UInt32
+        var length: Int
         var interfaces: [String]
         var gateways: [String]
     }
@@ -69,7 +71,9 @@ package struct NodeAssignmentFile: Sendable {
         assignment.usedRanges = document.usedRanges?.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 } ?? []
         assignment.gateway = document.gateway
         assignment.provenDefaultRoute = document.provenDefaultRoute.map { stored in
-            NextHops(interfaces: Set(stored.interfaces), gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
+            DefaultRouteEntry(
+                table: stored.table, length: stored.length, interfaces: Set(stored.interfaces),
+                gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
         }
         assignment.callers = Set(document.callers?.compactMap { IPAddress($0) } ?? [])
         assignment.controllers = addresses(document.controllers ?? [])
@@ -106,7 +110,9 @@ package struct NodeAssignmentFile: Sendable {
             StoredHostPorts(hosts: entries.map(\.key.description).sorted(), ports: ports.map(\.description).sorted())
         }
         document.provenDefaultRoute = assignment.provenDefaultRoute.map {
-            StoredNextHops(interfaces: $0.interfaces.sorted(), gateways: $0.gateways.map(\.description).sorted())
+            StoredRoute(
+                table: $0.table, length: $0.length, interfaces: $0.interfaces.sorted(),
+                gateways: $0.gateways.map(\.description).sorted())
         }
         if !assignment.callers.isEmpty { document.callers = assignment.callers.map(\.description).sorted() }
         if !assignment.lanHosts.isEmpty {

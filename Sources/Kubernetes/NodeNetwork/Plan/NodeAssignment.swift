@@ -36,7 +36,7 @@ package struct NodeAssignment: Sendable, Equatable {
     /// On a worker: the server through which it reaches those. That one's conntrack knows its open connections.
     package var gateway: String?
     /// On a worker: the last default route that has carried a link to a private address. `NodeDevice` fills it in.
-    var provenDefaultRoute: NextHops?
+    var provenDefaultRoute: DefaultRouteEntry?
     /// On a dialled worker: `NodeInput.Links.callers`, for the next process. `NodeDevice` fills it in.
     package internal(set) var callers: Set<IPAddress> = []
     /// Whether the pods have IPv6 addresses too.

@@ -129,7 +129,7 @@ package struct NodePlan: Sendable {
 
 extension NodePlan {
     /// The default route, if one of these new links has taken it. A link that is bound to an interface or a source may not have.
-    func defaultRoute(provenBy links: Set<IPAddress>) -> NextHops? {
+    func defaultRoute(provenBy links: Set<IPAddress>) -> DefaultRouteEntry? {
         guard !self.input.links.hasOtherWay else { return nil }
         return self.facts.linksByDefaultRoute.first { links.contains($0.key) }?.value
     }

@@ -127,8 +127,8 @@ struct TunnelList: Sendable {
         let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
         let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
         guard links.proxies.isEmpty, arePrivate else { return false }
-        return plan.facts.linksByDefaultRoute.contains { address, nextHops in
-            network.contains(address) && nextHops == plan.assignment.provenDefaultRoute
+        return plan.facts.linksByDefaultRoute.contains { address, route in
+            network.contains(address) && route == plan.assignment.provenDefaultRoute
         }
     }
 }
