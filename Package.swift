@@ -385,8 +385,8 @@ let package = Package(
             "TunnelServerTests",
             [
                 "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime", "Daemon", "Enrolment",
-                "Identity", "Intercept", "Kubernetes", "Settings", "Support", "Systemd", "TunnelServer", "TunnelSession",
-                "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "Identity", "Intercept", "Kubernetes", "NodeNetwork", "Settings", "Support", "Systemd", "TunnelServer",
+                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelPacketsTests",
