@@ -55,7 +55,8 @@ def test_a_dialled_worker_that_has_moved_away_stops_sending_to_a_controller_by_i
     world.wait_until_connected("w1", "c1")
     assert ask("w1", C1[4], SSH_PORT) == "c1 10.0.1.32"
     world["w1"].stop()
-    run(INTERNET, "nft table ip far { chain out { type nat hook postrouting priority 90 ; tcp dport 17100 snat to 10.0.1.1 ; } ; }")
+    hide_caller = "tcp dport 17100 snat to 10.0.1.1"
+    run(INTERNET, f"nft table ip far {{ chain out {{ type nat hook postrouting priority 90 ; {hide_caller} ; }} ; }}")
     world["w1"].start()
     wait_for("the port is closed to it", lambda: not ask("w1", C1[4], SSH_PORT, timeout=1).startswith("c1"), timeout=90)
 
