@@ -66,7 +66,7 @@ test-kubernetes:  ## tests a kubeadm cluster with three controllers and workers 
 	@$(call release_build,kubernetes)
 	@scripts/test --no-build kubernetes-full
 
-test-conformance:  ## runs Kubernetes' own end-to-end tests with pods on workers, 40 minutes (needs root)
+test-conformance:  ## runs Kubernetes' own end-to-end tests with pods on workers, 25 minutes (needs root)
 	@scripts/setup kubernetes conformance
 	@scripts/test conformance
 
