@@ -52,7 +52,7 @@ import Testing
 
     @Test func aLargeSetIsSentInAttributesThatFit() {
         let ranges = (0..<5_000).compactMap { CIDR("fd00:\(String(2 * $0, radix: 16))::/32") }
-        let messages = InterceptRules(InterceptSettings(), hasIPv6: true).pods(in: ranges, kubelets: []).replacement
+        let messages = InterceptRules(InterceptSettings(), hasIPv6: true).pods(in: ranges, kubelets: []).setMessages
         let lists = messages.flatMap(\.attributes).filter { $0.bytes.count > 10_000 }
         #expect(lists.map { NetlinkAttributes.records(in: $0.bytes.dropFirst(4)).count }.reduce(0, +) == 10_000)
     }

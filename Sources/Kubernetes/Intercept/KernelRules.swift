@@ -40,7 +40,7 @@ package struct KernelRules: RuleInstaller {
     }
 
     private mutating func adopt(_ empty: Ruleset, as owner: PolicyRouting.Owner) throws(KernelError) {
-        try Nftables.install(empty, isDryRun: true)
+        try Nftables.check(empty)
         self.owners[empty.table] = owner
     }
 

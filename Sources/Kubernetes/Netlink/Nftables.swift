@@ -17,12 +17,23 @@ package enum Nftables {
     /// Reading larger sets at every check would be too expensive.
     private static let largestListedSet = 64
 
-    /// - Parameter isDryRun: the kernel checks the table, and changes nothing.
-    package static func install(_ ruleset: Ruleset, isDryRun: Bool = false) throws(KernelError) {
-        try Self.transact(ruleset.replacement, commits: !isDryRun)
+    package static func install(_ ruleset: Ruleset) throws(KernelError) {
+        // Closing a socket waits until the kernel has freed what was deleted, so the transactions share one.
+        let socket = try NetlinkSocket(NETLINK_NETFILTER)
+        var hasRules: Bool = false
+        try socket.dump(.nftables(NFT_MSG_GETRULE, of: ruleset.table)) { _ in hasRules = true }
+        for messages in ruleset.replacement(tableHasRules: hasRules) { try Self.transact(messages, commits: true, on: socket) }
     }
 
-    package static func remove(table: String) throws(KernelError) { try Self.transact(Ruleset.removal(of: table), commits: true) }
+    /// Throws if the kernel would refuse the table. Changes nothing.
+    package static func check(_ ruleset: Ruleset) throws(KernelError) {
+        try Self.transact(ruleset.tableWithOnlySets + ruleset.chainMessages, commits: false, on: NetlinkSocket(NETLINK_NETFILTER))
+    }
+
+    package static func remove(table: String) throws(KernelError) {
+        let messages: [NetlinkMessage] = [table, Ruleset.standIn(for: table)].flatMap(Ruleset.removal)
+        try Self.transact(messages, commits: true, on: NetlinkSocket(NETLINK_NETFILTER))
+    }
 
     package static func listing(of ruleset: Ruleset) throws(KernelError) -> Listing {
         let socket = try NetlinkSocket(NETLINK_NETFILTER)
@@ -103,8 +114,10 @@ package enum Nftables {
         return try socket.exchange([begin] + messages + end).compactMap(\.code).first { $0 != 0 } ?? 0
     }
 
-    private static func transact(_ messages: [NetlinkMessage], commits: Bool) throws(KernelError) {
-        let code: CInt = try Self.batch(messages, commits: commits, on: NetlinkSocket(NETLINK_NETFILTER))
+    private static func transact(
+        _ messages: [NetlinkMessage], commits: Bool, on socket: borrowing NetlinkSocket
+    ) throws(KernelError) {
+        let code: CInt = try Self.batch(messages, commits: commits, on: socket)
         guard code != 0 else { return }
         guard code != EPERM else { throw KernelError("change nftables", errno: code) }
         throw KernelError(

@@ -2,16 +2,33 @@ import Addresses
 import CNetlink
 
 extension Ruleset {
-    /// The messages of a transaction that replaces the table.
-    var replacement: [NetlinkMessage] {
-        Self.removal(of: self.table) + [.nftables(NFT_MSG_NEWTABLE, of: self.table)] + self.contents
+    /// The table that has the new rules while `table` is being replaced.
+    static func standIn(for table: String) -> String { "\(table)_next" }
+
+    /// The transactions that replace the table. After each of them, complete rules are in effect.
+    ///
+    /// A single transaction would not do. Newer kernels, such as 6.18.44, fill a set of ranges only after the transaction's rules
+    /// have taken effect, and packets that meet the empty set pass the guard. So rules use only the sets of an earlier transaction.
+    ///
+    /// - Parameter tableHasRules: if it has none, a killed process may have left its stand-in in effect.
+    func replacement(tableHasRules: Bool) -> [[NetlinkMessage]] {
+        let standIn = Ruleset(table: Self.standIn(for: self.table), sets: self.sets, chains: self.chains)
+        let takeOver: [NetlinkMessage] = Self.removal(of: standIn.table) + self.chainMessages
+        guard tableHasRules else { return [self.tableWithOnlySets, takeOver] }
+        return [standIn.tableWithOnlySets, self.tableWithOnlySets + standIn.chainMessages, takeOver]
     }
 
-    /// The messages that fill the empty table.
-    var contents: [NetlinkMessage] {
+    /// The messages that replace the table with one that does nothing yet.
+    var tableWithOnlySets: [NetlinkMessage] {
+        Self.removal(of: self.table) + [.nftables(NFT_MSG_NEWTABLE, of: self.table)] + self.setMessages
+    }
+
+    var setMessages: [NetlinkMessage] { self.sets.enumerated().flatMap { $1.messages(table: self.table, id: $0) } }
+
+    /// The messages that add the chains and their rules to a table that has the sets.
+    var chainMessages: [NetlinkMessage] {
         // Before any rule, which may jump to them.
         var messages: [NetlinkMessage] = self.chains.map { .nftables(NFT_MSG_NEWCHAIN, of: self.table, $0.attributes) }
-        for (index, set) in self.sets.enumerated() { messages += set.messages(table: self.table, id: index) }
         for chain in self.chains {
             messages += chain.rules.map { rule in
                 let expressions = NetlinkAttribute(NFTA_RULE_EXPRESSIONS, nesting: rule.flatMap(\.expressions))

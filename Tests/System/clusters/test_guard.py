@@ -1,6 +1,9 @@
 """What belongs in the tunnel enters it or is dropped, and all else keeps its way."""
 
 import socket
+import subprocess
+import sys
+from contextlib import contextmanager
 
 import pytest
 from tunnelkit import distribution, kubeapi
@@ -25,6 +28,17 @@ from .office import INTERNAL, NAS, PUBLIC, allow, lay_out, set_up, wait_for_answ
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 HOME = "192.168.1.11"
+FLOOD = f"""
+import socket
+sender = socket.socket(type=socket.SOCK_DGRAM)
+sender.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
+while True:
+    try:
+        sender.sendto(b"query", ("{NAS}", {TRANSFER_PORT}))
+    except OSError:
+        pass
+"""
+"""The socket is bound to the uplink, so nothing but the guard stops its datagrams."""
 
 
 @pytest.fixture
@@ -61,6 +75,47 @@ def test_what_was_dropped_without_a_daemon_is_counted_and_explained(office):
     assert office["w1"].admin.counter("gotunnel_node_network_guard_drops_total") >= 13
     wait_for_answer("w1", NAS, "nas")
     assert any(line.startswith(f"warning {NAS}: dropped") for line in doctor(office["w1"], "nodes"))
+
+
+@contextmanager
+def flood_from(world, name):
+    with subprocess.Popen([*world.launcher(name), sys.executable, "-c", FLOOD]) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def test_the_guard_has_no_gap_while_its_table_is_replaced(office):
+    allow(office)
+    wait_for_answer("w1", NAS, "nas")
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS}")
+    with flood_from(office, "w1"):
+        wait_for("the guard drops the flood", lambda: NAS in dropped(office, "w1"))
+        for port in range(7_000, 7_030):
+            allow(office, ports=(TRANSFER_PORT, port))
+            wait_for("w1 has a new table", lambda port=port: f"dport {port} " in run("w1", "nft list table inet gotunnel_nodes"))
+    assert leaked() == 0
+
+
+def test_a_table_that_a_killed_daemon_has_left_half_replaced_guards_and_is_replaced(office):
+    allow(office)
+    wait_for_answer("w1", NAS, "nas")
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS}")
+    office.children.kill("w1")
+    standby = office.directory / "standby.nft"
+    standby.write_text(run("w1", "nft list table inet gotunnel_nodes").replace("gotunnel_nodes", "gotunnel_nodes_next"))
+    run("w1", f"nft -f {standby}", "nft flush table inet gotunnel_nodes")
+    with flood_from(office, "w1"):
+        office["w1"].start()
+        wait_for("the guard drops the flood", lambda: NAS in dropped(office, "w1"))
+    assert leaked() == 0
+    assert "_next" not in run("w1", "nft list tables")
+
+    office.children.kill("w1")
+    run("w1", f"nft -f {standby}")
+    office.must("w1", "leave", "--force")
+    assert "gotunnel" not in run("w1", "nft list tables")
 
 
 def test_a_listed_host_does_not_take_the_default_route_when_its_own_route_goes(office):

@@ -19,7 +19,7 @@ package final class TraceTable: Sendable {
         self.listener.subscribe(to: NFNLGRP_NFTRACE)
         let table: NetlinkMessage = .nftables(
             NFT_MSG_NEWTABLE, of: ruleset.table, [.init(NFTA_TABLE_FLAGS, .network(Self.ownerFlag))])
-        switch try Nftables.batch([table] + ruleset.contents, commits: true, on: self.owner) {
+        switch try Nftables.batch([table] + ruleset.setMessages + ruleset.chainMessages, commits: true, on: self.owner) {
         case 0: break
         case EPERM: throw KernelError("a trace needs root")
         case let code:

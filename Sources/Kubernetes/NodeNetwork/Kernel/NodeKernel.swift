@@ -15,7 +15,7 @@ package struct NodeKernel: Sendable {
     static let matchesSockets: Bool = {
         let chain = Ruleset.Chain("input", .filter, .input, priority: 0, [[.boundSocket]])
         // The error is the answer.
-        return (try? Nftables.install(Ruleset(table: "gotunnel_probe", chains: [chain]), isDryRun: true)) != nil
+        return (try? Nftables.check(Ruleset(table: "gotunnel_probe", chains: [chain]))) != nil
     }()
 
     /// IPv6 ignores a route without a carrier only by a sysctl that netlink cannot set. A nexthop object has the same effect.
