@@ -15,7 +15,7 @@ from tunnelkit.topology import INTERNET, lan_of
 from support.doctor import doctor
 
 from .host import BOTH, WEBSITE, Forwarded
-from .parts import CNI, Firewall, Link, Parts, Situation
+from .parts import CNI, DefaultRoute, Firewall, Line, Link, Parts, Situation
 from .site import SERVICE, Site, answer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "conntrack")]
@@ -121,6 +121,18 @@ def test_a_lan_with_another_router_keeps_its_own_path_to_the_controller(world):
     run("w1", f"ip route add 192.168.7.0/24 via {site.w1.lan.machine[4]}")
     site.set_up()
     assert answer(("w1-nas", world.node("c1"), TRANSFER_PORT)) == f"c1 {site.w1.uplink.machine[4]}"
+
+
+@pytest.mark.parametrize("line", Line)
+def test_the_line_by_which_a_worker_is_dialled_is_an_uplink_even_without_a_default_route(world, line):
+    site = set_up(world, Parts((4,), line=line, default_route=DefaultRoute.NONE), link=Link.DIALLED)
+    run(INTERNET, f"ip route add {world.node('w2')} via {site.w1.uplink.machine[4]}")
+    arrived = count_packets("w1", "prerouting", f"iifname {site.w1.device} ip daddr {world.node('w2')}")
+    for _ in "after join", "after a restart":
+        assert answer(("w1-pod", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
+        assert answer((INTERNET, world.node("w2"), TRANSFER_PORT), 0.5) is None
+        restart(site, "w1")
+    assert arrived()
 
 
 def test_programs_see_that_the_uplink_is_down_and_the_route_of_0_5_0_goes(world):

@@ -60,7 +60,9 @@ struct HostSurvey {
                 .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
         }
         // A proxy in a container does not make its bridge a way out.
-        let linkExits: [UInt32] = linkRoutes.flatMap(\.exits).filter { !LANs.isVirtual(self.interfaceNames[$0] ?? "") }
+        let linkExits: [UInt32] = (linkRoutes + (try self.routesToCallers())).flatMap(\.exits).filter {
+            !LANs.isVirtual(self.interfaceNames[$0] ?? "")
+        }
         let exits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits) + linkExits + self.networks.uplinks
         let isOnline: Bool = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
         return HostFacts(
@@ -70,6 +72,15 @@ struct HostSurvey {
             defaultRoute: try self.defaultRoute(family), linksByDefaultRoute: linksByDefaultRoute,
             connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
+    }
+
+    /// The routes by which a dialled worker answers its servers. A front on the machine itself shows no way out.
+    private func routesToCallers() throws(KernelError) -> [Route] {
+        var routes: [Route] = []
+        for caller in self.input.links.callers {
+            if let route = try self.ownRoute(to: caller, Self.exemptFlow), !route.isLocal { routes.append(route) }
+        }
+        return routes
     }
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }
