@@ -60,6 +60,9 @@ extension Integration {
                     """
                 try await Self.ctl("settings", "apply", try folder.write("settings", settings), "--yes", "--socket", socket)
 
+                // The hook runs only an election timeout after the election.
+                try await eventually("the hook in the log") { try pair.server.log.contains("hook has run") }
+
                 // The reload fails, and logs an error that quotes the file.
                 try pair.writeServer(TunnelSetup(server: server + "\ndial_timeout: HushmisplacedHush"))
                 pair.deployment.signal("server", SIGHUP)
