@@ -3,7 +3,7 @@
 import os
 import subprocess
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 from tunnelkit.commands import wait_for
@@ -55,10 +55,33 @@ def relayed(machines):
     assert [[link["server"] for link in row["links"]] for row in machines["c2"].ctl("workers")] == [["c1"], ["c1"]]
 
 
+@contextmanager
+def started(command, **options):
+    """By itself, Popen would wait for ever after a failure, and hide it."""
+    with subprocess.Popen(command, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@contextmanager
+def paused_sshd(worker):
+    worker.run("systemctl", "kill", "--signal=STOP", "test-sshd")
+    try:
+        yield
+    finally:
+        worker.run("systemctl", "kill", "--signal=CONT", "test-sshd")
+
+
 def reset_link(worker):
-    """Answers the link and its first redials with RST, and waits until the session has resumed."""
+    """Answers the link with RST, and waits until the session has resumed.
+
+    The first redials get no answer, because two refusals tell a client that its server is gone.
+    """
     resumes = worker.ctl("status")["sessions"]["resumes"]
     worker.run("nft", f"""add table ip test; add chain ip test out {{ type filter hook output priority 0; }}
+        add rule ip test out ip daddr {ADDRESSES["c1"]} tcp dport 17000 tcp flags syn drop
         add rule ip test out ip daddr {ADDRESSES["c1"]} tcp dport 17000 reject with tcp reset""")
     wait_for("the link is down", lambda: not worker.run("ss", "-Htn", "state", "established", "dst", ADDRESSES["c1"]))
     # That is long enough for the client to try c2, which it would otherwise do only on a busy machine.
@@ -70,7 +93,7 @@ def reset_link(worker):
 @pytest.mark.parametrize("name", WORKERS)
 def test_a_login_survives_a_link_reset(machines, name):
     command = machines["c2"].command("ssh", name, "sh")
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1) as shell:
+    with started(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1) as shell:
         shell.stdin.write("kept=yes; hostname\n")
         assert shell.stdout.readline() == f"{name}\n"
         reset_link(machines[name])
@@ -83,12 +106,11 @@ def test_a_login_survives_a_link_reset(machines, name):
 def test_a_copy_survives_a_link_reset(machines, name, tool):
     path = f"/run/{tool[0]}"
     copy = machines[name].path(path)
-    with subprocess.Popen(machines["c2"].command(*tool, "/run/data", f"{name}:{path}"), stdin=subprocess.DEVNULL) as process:
+    with started(machines["c2"].command(*tool, "/run/data", f"{name}:{path}"), stdin=subprocess.DEVNULL) as process:
         wait_for("the copy has begun", lambda: copy.exists() and copy.stat().st_size > 0)
         # Paused, the writer keeps the copy unfinished for as long as the reset takes, with data in flight.
-        machines[name].run("systemctl", "kill", "--signal=STOP", "test-sshd")
-        assert copy.stat().st_size < SIZE
-        reset_link(machines[name])
-        machines[name].run("systemctl", "kill", "--signal=CONT", "test-sshd")
+        with paused_sshd(machines[name]):
+            assert copy.stat().st_size < SIZE
+            reset_link(machines[name])
         assert process.wait(60) == 0
     assert_same_bytes(copy.read_bytes(), machines["c2"].path("/run/data").read_bytes())
