@@ -49,6 +49,8 @@ class NodeWorld(ConfiguredWorld):
             self.wait_for_links(worker, len(SERVERS))
         for server, successor in zip(SERVERS, (*SERVERS[1:], SERVERS[0]), strict=True):
             self.wait(f"{server} falls back to {successor}", partial(has_route, server, f"198.19.0.0/16 via {LAN[successor]}"))
+            self.wait(f"no live upgrade suspends the fallback of {server}",
+                      lambda server=server: "@upgrade_ip" not in run(server, "nft list ruleset"))
 
     def dropped(self, hosts, reason):
         series = f'gotunnel_packets_dropped_total{{reason="{reason}"}}'
