@@ -5,7 +5,7 @@ from collections import Counter
 
 from .model import CANNOT_RUN_HERE, Result, Run, Suite
 
-FAILURE = re.compile(r"^✘ |FAIL|BROKEN|^ERROR |^test: |^lint: |rror:")
+FAILURE = re.compile(r"^✘ |FAIL|BROKEN|^ERROR \S|^E   |^test: |^lint: |rror:")
 SKIPPED_BY_PYTEST = re.compile(r"(?m)^UNCHECKED (.*?): (.*)$")
 SKIPPED_BY_SWIFT = re.compile(r'(?m)^\S+ +Test (.*) skipped(?:: "(.*)"|\.)$')
 LONG_TEST = "runs in make test-all"

@@ -49,6 +49,12 @@ def test_a_failure_is_quoted_last_and_later_jobs_run(directory):
     assert (directory / "ran").exists()
 
 
+def test_pytests_whole_explanation_is_quoted_and_not_a_daemons_log():
+    output = "E   AssertionError: it has leaked:\\nE     a datagram\\nERROR     Jan 04 the proxy\\nERROR test_one.py\\n"
+    text, _ = summary(Job(f"printf '{output}'; exit 1"))
+    assert "sample: E     a datagram\n  sample: ERROR test_one.py\n" in text
+
+
 def test_an_exclusive_job_runs_after_those_that_run_side_by_side(directory):
     def meet(own, other, load):
         return Job(f"cd {directory}; touch {own}; until test -e {other}; do sleep 0.1; done; sleep 0.5; touch {own}.done", load)
