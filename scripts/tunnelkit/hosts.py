@@ -27,12 +27,21 @@ def has_route(host: str, text: str) -> bool:
     return text in run(host, "ip route", "ip -6 route")
 
 
+def ruleset(host: str, options: str = "") -> str:
+    """The listing of nftables, from a moment at which no daemon is replacing a table."""
+    def settled() -> list[str]:
+        listing: str = run(host, f"nft {options} list ruleset")
+        return [] if re.search(r"(?m)^table inet gotunnel\w*_next ", listing) else [listing]
+
+    return commands.wait_for(f"no table of {host} has a stand-in", settled)[0]
+
+
 def kernel_state(host: str) -> str:
     """All that the node network may change."""
     ipv6 = run(host, "ip -6 route show table all", "ip -6 rule", "ip nexthop").splitlines(keepends=True)
     # The kernel adds those of a new interface in its own time.
     lasting = "".join(line for line in ipv6 if "fe80::" not in line and "ff00::" not in line)
-    return run(host, "ip -4 route show table all", "ip -4 rule", "nft list ruleset") + lasting
+    return run(host, "ip -4 route show table all", "ip -4 rule") + ruleset(host) + lasting
 
 
 def count_packets(place: str, hook: str, match: str, family: str = "ip") -> Callable[[], int]:
@@ -120,8 +129,8 @@ def assert_answers(place: str, host: str, answer: str, port: int = PORT) -> None
 
 def assert_saved_ruleset_loads(place: str) -> None:
     """As nftables.service loads it at boot, before any interface exists."""
-    saved = run(place, "nft list ruleset")
+    saved = ruleset(place)
     assert "table inet gotunnel" in saved
     booted = commands.attempt("unshare", "--net", "sh", "-ec", "nft -f -; nft list tables", input=saved)
     assert booted.stderr == ""
-    assert sorted(booted.stdout.splitlines()) == sorted(run(place, "nft list tables").splitlines())
+    assert sorted(booted.stdout.splitlines()) == sorted(re.findall(r"(?m)^(table .*) \{$", saved))

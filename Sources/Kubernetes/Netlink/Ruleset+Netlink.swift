@@ -5,17 +5,16 @@ extension Ruleset {
     /// The table that has the new rules while `table` is being replaced.
     static func standIn(for table: String) -> String { "\(table)_next" }
 
-    /// The transactions that replace the table. After each of them, complete rules are in effect.
+    /// The transactions that replace the table. Complete rules are in effect throughout, and for a moment twice.
     ///
-    /// A single transaction would not do. Newer kernels, such as 6.18.44, fill a set of ranges only after the transaction's rules
-    /// have taken effect, and packets that meet the empty set pass the guard. So rules use only the sets of an earlier transaction.
+    /// A single transaction would let packets pass the guard. Newer kernels, such as 6.18.44, fill a set of ranges only after the
+    /// transaction's rules have taken effect. A packet can also meet a new chain too early, and then the old one too late.
     ///
     /// - Parameter tableHasRules: if it has none, a killed process may have left its stand-in in effect.
     func replacement(tableHasRules: Bool) -> [[NetlinkMessage]] {
         let standIn = Ruleset(table: Self.standIn(for: self.table), sets: self.sets, chains: self.chains)
-        let takeOver: [NetlinkMessage] = Self.removal(of: standIn.table) + self.chainMessages
-        guard tableHasRules else { return [self.tableWithOnlySets, takeOver] }
-        return [standIn.tableWithOnlySets, self.tableWithOnlySets + standIn.chainMessages, takeOver]
+        let built: [Ruleset] = tableHasRules ? [standIn, self] : [self]
+        return built.flatMap { [$0.tableWithOnlySets, $0.chainMessages] } + [Self.removal(of: standIn.table)]
     }
 
     /// The messages that replace the table with one that does nothing yet.

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.lab import SOURCES
-from tunnelkit.hosts import run
+from tunnelkit.hosts import ruleset, run
 from tunnelkit.namespaces import network_namespace
 
 DEVICE = "gotunnel0"
@@ -61,7 +61,7 @@ def _routing(host):
 
 
 def _nftables(host):
-    for name, body in re.findall(r"(?ms)^table (\S+ \S+) \{(.*?)^\}", run(host, "nft --stateless list ruleset")):
+    for name, body in re.findall(r"(?ms)^table (\S+ \S+) \{(.*?)^\}", ruleset(host, "--stateless")):
         yield Item("nftables table", name, body)
 
 

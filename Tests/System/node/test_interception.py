@@ -31,7 +31,7 @@ def kernel_state(site):
     pytest.param(CONTROL_PLANE_ENDPOINT, 6443, id="cluster-info"),
 ])
 def test_apiserver_is_intercepted(site, host, port, source):
-    wait_for("the address is announced", lambda: f"{host} . " in site.on_worker("nft list ruleset"))
+    wait_for("the address is announced", lambda: f"{host} . " in site.on_worker("nft list table inet gotunnel"))
     site.dial(host, port, source).assert_reaches("apiserver")
 
 

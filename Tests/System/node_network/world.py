@@ -3,7 +3,7 @@
 from functools import partial
 
 from tunnelkit.configured import ConfiguredWorld
-from tunnelkit.hosts import ETCD_PORT, KUBELET_PORT, SSH_PORT, TRANSFER_PORT, has_route, run
+from tunnelkit.hosts import ETCD_PORT, KUBELET_PORT, SSH_PORT, TRANSFER_PORT, has_route, ruleset, run
 
 SERVERS, WORKERS, ORDINARY = ("c1", "c2", "c3"), ("w1", "w2"), "n1"
 LAN = {"c1": "192.0.2.1", "c2": "192.0.2.2", "c3": "192.0.2.3", "n1": "192.0.2.4"}
@@ -50,7 +50,7 @@ class NodeWorld(ConfiguredWorld):
         for server, successor in zip(SERVERS, (*SERVERS[1:], SERVERS[0]), strict=True):
             self.wait(f"{server} falls back to {successor}", partial(has_route, server, f"198.19.0.0/16 via {LAN[successor]}"))
             self.wait(f"no live upgrade suspends the fallback of {server}",
-                      lambda server=server: "@upgrade_ip" not in run(server, "nft list ruleset"))
+                      lambda server=server: "@upgrade_ip" not in ruleset(server))
 
     def dropped(self, hosts, reason):
         series = f'gotunnel_packets_dropped_total{{reason="{reason}"}}'

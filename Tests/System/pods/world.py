@@ -2,7 +2,7 @@
 
 from tunnelkit import kubeapi
 from tunnelkit.configured import ConfiguredWorld
-from tunnelkit.hosts import KUBELET_PORT, PORT, ask, assert_answers, run, serve
+from tunnelkit.hosts import KUBELET_PORT, PORT, ask, assert_answers, ruleset, run, serve
 
 SERVERS, CLIENTS = ("c1", "c2"), ("w1", "w2")
 HOSTS = {"c1": 1, "c2": 2, "c3": 3, "w1": 4, "w2": 5}
@@ -63,7 +63,7 @@ class PodWorld(ConfiguredWorld):
     def wait_for_route(self, host, target, via):
         def has_route():
             found = [row["via"] for row in self[host].routes("pod_network") if row["destination"] == f"{pod(target, 0)}/24"]
-            is_installed = f"fd00:{HOSTS[target]}::/64" in run(host, "nft list ruleset")
+            is_installed = f"fd00:{HOSTS[target]}::/64" in ruleset(host)
             return found == ([via] if via else []) and is_installed == (via == f"node {target}")
 
         self.wait(f"{host} routes the pods of {target} via {via}", has_route)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import run, transfer_from
+from tunnelkit.hosts import ruleset, run, transfer_from
 from tunnelkit.processes import anonymous_memory_bytes
 
 from support.processes import new_world
@@ -92,7 +92,7 @@ def paired_sockets(name, pid):
 
 def usage(world, name):
     process = world.children.process(name)
-    rules = run(name, "nft --stateless --terse list ruleset", "ip -4 rule", "ip -4 route show table all")
+    rules = ruleset(name, "--stateless --terse") + run(name, "ip -4 rule", "ip -4 route show table all")
     # A session has at most one lane, which comes and goes with its load.
     descriptors = len(os.listdir(f"/proc/{process.pid}/fd")) - int(world[name].admin.counter("gotunnel_lanes"))
     return Usage(anonymous_memory_bytes(process), descriptors, paired_sockets(name, process.pid), len(rules.splitlines()))
