@@ -53,7 +53,18 @@ package struct InterceptRules: Sendable {
         let tcp: [Ruleset.Rule] = (pods + kubelets).map { [.transport(.tcp), .destination(in: $0)] }
         let udp: [Ruleset.Rule] = pods.map { [.transport(.udp), .destination(in: $0)] }
         let chains = self.chains(matching: tcp + udp, port: self.settings.podPort, marking: [.setMark(self.settings.mark)])
-        return Ruleset(table: Self.podTable, sets: pods + kubelets, chains: chains)
+        // An ICMP error quotes the packet that has caused it, and would take the default route unencrypted.
+        let errors: [Ruleset.Rule] = pods.flatMap { set in
+            Self.icmpErrors(set.family).map { [.destination(in: set)] + $0 + [.drop] }
+        }
+        let guarding = Ruleset.Chain("icmp_errors", .filter, .postrouting, priority: 0, errors)
+        return Ruleset(table: Self.podTable, sets: pods + kubelets, chains: chains + [guarding])
+    }
+
+    /// Matches "destination unreachable", "packet too big", "time exceeded" and "parameter problem".
+    private static func icmpErrors(_ family: AddressFamily) -> [Ruleset.Rule] {
+        let types: [ClosedRange<UInt32>] = family == .ipv4 ? [3...3, 11...12] : [1...4]
+        return types.map { [.transport(family == .ipv4 ? .icmp : .icmpv6), .transportField(offset: 0, length: 1, $0)] }
     }
 
     private func chains(

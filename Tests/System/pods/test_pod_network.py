@@ -5,8 +5,8 @@ import socket
 from functools import partial
 
 import pytest
-from tunnelkit.commands import TIMEOUT
-from tunnelkit.hosts import KUBELET_PORT, PORT, ask, assert_answers, connect, run
+from tunnelkit.commands import TIMEOUT, wait_for
+from tunnelkit.hosts import KUBELET_PORT, PORT, ask, assert_answers, connect, count_packets, run
 from tunnelkit.kubeapi import NODES
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.topology import INTERNET
@@ -59,6 +59,15 @@ def test_pod_to_kubelet(source, target, seen):
 @pytest.mark.parametrize(("source", "target"), [("w1", "w2"), ("w1", "c1"), ("w1", "c2"), ("c1", "w1")])
 def test_connection_to_a_closed_port_is_reset(source, target):
     assert ask(f"{source}-pod", pod(target), 9) == "ConnectionResetError"
+
+
+@pytest.mark.parametrize(("source", "target"), [("w1", "c1"), ("c1", "w1")])
+def test_a_closed_ports_error_does_not_quote_a_datagram_on_the_internet(source, target):
+    match = f"icmp type destination-unreachable ip daddr {pod(source)}"
+    made, leaked = count_packets(target, "prerouting", match), count_packets(INTERNET, "prerouting", match)
+    ask(f"{source}-pod", pod(target), 9, socket.SOCK_DGRAM, timeout=0.2)
+    wait_for("the pod has answered", made)
+    assert leaked() == 0
 
 
 def test_connection_to_a_servers_pod_gateway_is_reset():
