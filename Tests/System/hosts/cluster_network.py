@@ -41,8 +41,6 @@ class ClusterNetwork:
     def _add_internet(self):
         self._pass_everything(INTERNET)
         self.world.ip(INTERNET, f"address add {WEBSITE[4]} dev lo")
-        # A veth that stands in for PPP still asks by ARP.
-        run(INTERNET, "sysctl -w net.ipv4.conf.all.proxy_arp=1")
         serve(INTERNET, SSH_PORT)
 
     def _add_office(self):

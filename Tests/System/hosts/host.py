@@ -166,6 +166,10 @@ class Host:
     def plug_in(self, routed=BOTH):
         for device, network in self._lines.items():
             self.connect(network, (INTERNET, f"{self.name}-{device}"), (self.name, device), self.parts.families)
+        if self.parts.line is Line.PPP:
+            # PPP has no ARP, so even a packet that the provider cannot route crosses the line, and a wiretap sees it.
+            for place, device in (INTERNET, f"{self.name}-ppp0"), (self.name, "ppp0"):
+                self.world.ip(place, f"link set {device} address 02:00:00:00:00:01 arp off")
         self.add_routes(routed)
         for router in (network.router[version] for network in self._lines.values() for version in self.parts.families):
             commands.wait_for(f"{router} answers", lambda at=router: INTERNET in ask(self.name, at, SSH_PORT, timeout=0.3))

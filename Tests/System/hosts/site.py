@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 from tunnelkit import distribution, kubeapi
-from tunnelkit.commands import TIMEOUT
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, connect, run, serve
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.senders import Flow
@@ -38,6 +38,14 @@ def answers(timeouts):
         return dict(zip(timeouts, pool.map(answer, timeouts, timeouts.values()), strict=True))
 
 
+def wait_until_the_daemon_has_looked(world, name):
+    """A daemon checks the machine whenever a rule goes. The check that restores it a second time follows a whole new one."""
+    rule = f"to {world[name].node_address()}"
+    for _ in range(2):
+        run(name, f"ip rule delete {rule}")
+        wait_for("the rule is back", lambda: f"{rule} goto" in run(name, "ip rule"))
+
+
 class Site:
     def __init__(self, world, situation):
         self.world = world
@@ -45,8 +53,7 @@ class Site:
         self.families = BOTH if situation.is_dual_stack else (4,)
         world.host("w2", "100.99.0.2")
         world.ip(INTERNET, *(f"address add {address} dev lo" for address in (*WEBSITE.values(), OFFICE, IN_NODE_CIDR)))
-        # A veth that stands in for PPP still asks by ARP.
-        run(INTERNET, "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.all.proxy_arp=1")
+        run(INTERNET, "sysctl -w net.ipv4.conf.all.rp_filter=0")
         serve(INTERNET, SSH_PORT)
         self.c1 = Host(world, "c1", 1, situation.controller)
         self.w1 = Host(world, "w1", 2, situation.worker)

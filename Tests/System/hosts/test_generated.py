@@ -14,9 +14,9 @@ from support.doctor import doctor
 
 from .changes import Changes
 from .conftest import FAST_SEEDS
-from .host import ALLOWED_PORT, BOTH, Forwarded
+from .host import ALLOWED_PORT, BOTH, WEBSITE, Forwarded
 from .parts import DefaultRoute, Link, Part, generate
-from .site import BEHIND_C1, SERVICE, Site, answer, answers
+from .site import BEHIND_C1, SERVICE, Site, answer, answers, wait_until_the_daemon_has_looked
 from .watch import Watch
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -148,11 +148,8 @@ class Journey:
             host.plug_in(routed)
 
     def wait_until_the_daemons_have_looked(self):
-        """A daemon checks the machine whenever a rule goes. The check that restores it a second time follows a whole new one."""
-        for host in self.site.disturbed * 2:
-            rule = f"to {self.world[host.name].node_address()}"
-            run(host.name, f"ip rule delete {rule}")
-            wait_for("the rule is back", lambda host=host, rule=rule: f"{rule} goto" in run(host.name, "ip rule"))
+        for host in self.site.disturbed:
+            wait_until_the_daemon_has_looked(self.world, host.name)
 
     def crash(self):
         self.kill()
@@ -207,7 +204,10 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
     with ExitStack() as stack:
         watch = Watch(stack.enter_context(Wiretap(INTERNET)))
         journey = Journey(site, watch)
-        watch.assert_sees(["w1", "w1-pod"], situation.worker.families[0])
+        version = situation.worker.families[0]
+        # A default route that serves only the machine's own IPv6 source leaves its pod without the internet.
+        is_pod_online = journey.before["w1-pod", WEBSITE[version], SSH_PORT]
+        watch.assert_sees(["w1", "w1-pod"] if is_pod_online else ["w1"], version)
         journey.log_in(stack)
         site.set_up()
         journey.assert_the_manual_names_every_change()
