@@ -21,6 +21,13 @@ import Testing
         #expect(self.machine.facts().remembering(offline).routes == [])
     }
 
+    @Test mutating func aMachineThatCountsAsOnlineKeepsItsUplinkUntilItHasAnother() {
+        let earlier = self.machine.facts()
+        self.machine.routes = []
+        #expect(self.machine.facts().outerInterfaces == [])
+        #expect(self.machine.facts().remembering(earlier).outerInterfaces == ["eth0"])
+    }
+
     @Test(
         arguments: [
             ("20.1.2.0/24", "192.168.1.1", false), ("10.244.1.7/32", nil, false), ("fe80::/64", nil, false),

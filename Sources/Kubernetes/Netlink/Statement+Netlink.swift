@@ -22,7 +22,7 @@ extension Statement {
                 + [.address(set.family, isSource: true), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
-        case .notEstablished: [.conntrack(NFT_CT_STATE)] + Self.hasNone(of: .host(UInt32(0x2 | 0x4)))
+        case .fromInitiator: [.conntrack(NFT_CT_DIRECTION), .equals([0])]
         case .confirmed: [.conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x8)))
         case .unanswered: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x8)))
         case .answeredAt(let set, let isReply):

@@ -35,7 +35,8 @@ package enum Statement: Equatable, Sendable {
     case nextHop(in: Ruleset.NamedSet)
     /// The packet belongs to a connection that has had a reply, or is an ICMP error about one.
     case established
-    case notEstablished
+    /// The packet travels from the initiator of its connection.
+    case fromInitiator
     /// An earlier packet of its connection has passed all hooks, so NAT is decided.
     case confirmed
     /// The packet's connection has had no reply yet.

@@ -15,6 +15,7 @@ from tunnelkit.hosts import (
     assert_saved_ruleset_loads,
     connect,
     count_packets,
+    ruleset,
     run,
     serve,
     transfer_from,
@@ -94,7 +95,7 @@ def test_the_guard_has_no_gap_while_its_table_is_replaced(office):
         wait_for("the guard drops the flood", lambda: NAS in dropped(office, "w1"))
         for port in range(7_000, 7_030):
             allow(office, ports=(TRANSFER_PORT, port))
-            wait_for("w1 has a new table", lambda port=port: f"dport {port} " in run("w1", "nft list table inet gotunnel_nodes"))
+            wait_for("w1 has a new table", lambda port=port: f"dport {port} " in ruleset("w1"))
     assert leaked() == 0
 
 
@@ -110,12 +111,28 @@ def test_a_table_that_a_killed_daemon_has_left_half_replaced_guards_and_is_repla
         office["w1"].start()
         wait_for("the guard drops the flood", lambda: NAS in dropped(office, "w1"))
     assert leaked() == 0
-    assert "_next" not in run("w1", "nft list tables")
+    assert "chain guard" in ruleset("w1")
 
     office.children.kill("w1")
     run("w1", f"nft -f {standby}")
     office.must("w1", "leave", "--force")
     assert "gotunnel" not in run("w1", "nft list tables")
+
+
+def test_a_table_that_was_made_dormant_is_woken(office):
+    """Without a server, no change in the cluster replaces the table by chance."""
+    office.children.kill("c1")
+    run("w1", "nft add table inet gotunnel_nodes { flags dormant ; }")
+    wait_for("the table is awake", lambda: "dormant" not in ruleset("w1"))
+
+
+def test_what_a_pod_sends_by_the_fallback_route_has_its_nodes_source(world):
+    lay_out(world, "c1", "c2")
+    set_up(world, "c1", "c2")
+    world.host("far-pod", "10.244.0.5", "c2")
+    wait_for("c2 has its fallback", lambda: "metric 17001" in run("c2", "ip route"))
+    world["c2"].stop()
+    assert wait_for_answer("far-pod", world.node("w1"), "w1") == INTERNAL["c2"]
 
 
 def test_a_listed_host_does_not_take_the_default_route_when_its_own_route_goes(office):
@@ -217,7 +234,7 @@ def test_a_connection_to_a_service_stays_in_the_tunnel_when_conntrack_forgets_it
 def test_an_overlay_to_a_workers_wrong_internal_ip_is_carried(office):
     """Cilium announces no address, and its device has no fixed source."""
     office.put(kubeapi.NODES, kubeapi.node("w1", "198.51.100.11"))
-    wait_for("c1 knows the address", lambda: "198.51.100.11 :" in run("c1", "nft list ruleset"))
+    wait_for("c1 knows the address", lambda: "198.51.100.11 :" in ruleset("c1"))
     leaked = count_packets("internet", "prerouting", "udp dport 8472")
     arrived = count_packets("w1", "prerouting", "iifname gotunnel0 udp dport 8472")
     ask("c1", "198.51.100.11", 8472, socket.SOCK_DGRAM, timeout=0.2)
@@ -228,7 +245,7 @@ def test_an_overlay_to_a_workers_wrong_internal_ip_is_carried(office):
 def test_a_vxlan_device_of_the_cni_sends_nothing_to_an_unknown_address(office):
     leaked = count_packets("router", "prerouting", "udp dport 8472")
     run("w1", f"ip link add flannel.1 type vxlan id 1 dstport 8472 local {HOME} remote 192.0.2.99")
-    wait_for("w1 has seen the device", lambda: "vxlan_source" in run("w1", "nft list ruleset"))
+    wait_for("w1 has seen the device", lambda: "vxlan_source" in ruleset("w1"))
     run("w1", "ip link set flannel.1 up", "ip address add 10.42.0.2/24 dev flannel.1")
     wait_for("the guard drops", lambda: ask("w1", "10.42.0.1", timeout=0.2) and "192.0.2.99" in dropped(office, "w1"))
     assert leaked() == 0
@@ -254,7 +271,7 @@ def test_an_overlay_to_announced_addresses_is_carried(office, has_offload):
         node["metadata"]["annotations"] = {"flannel.alpha.coreos.com/public-ip": announced[name]}
         office.put(kubeapi.NODES, node)
     for number, (name, other) in enumerate([("c1", "w1"), ("w1", "c1")], start=1):
-        wait_for("the address is known", lambda name=name, other=other: f"{announced[other]} :" in run(name, "nft list ruleset"))
+        wait_for("the address is known", lambda name=name, other=other: f"{announced[other]} :" in ruleset(name))
         ends = f"local {announced[name]} remote {announced[other]}"
         run(name, f"ip link add flannel.1 up mtu 1450 type vxlan id 1 dstport 8472 udpcsum {ends}",
             f"ip address add 10.42.0.{number}/24 dev flannel.1")

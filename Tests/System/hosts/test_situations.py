@@ -1,6 +1,7 @@
 """What the generated machines do not go through."""
 
 import json
+import signal
 import socket
 import struct
 from contextlib import ExitStack
@@ -11,12 +12,13 @@ from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.hosts import CLOSED_PORT, SSH_PORT, TRANSFER_PORT, connect, count_packets, run
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.topology import INTERNET, lan_of
+from tunnelkit.world import PORT
 
 from support.doctor import doctor
 
 from .host import BOTH, WEBSITE, Forwarded
 from .parts import CNI, DefaultRoute, Firewall, Line, Link, Parts, Situation
-from .site import SERVICE, Site, answer
+from .site import SERVICE, Site, answer, wait_until_the_daemon_has_looked
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "conntrack")]
 PLAIN = Parts(BOTH)
@@ -133,6 +135,46 @@ def test_the_line_by_which_a_worker_is_dialled_is_an_uplink_even_without_a_defau
         assert answer((INTERNET, world.node("w2"), TRANSFER_PORT), 0.5) is None
         restart(site, "w1")
     assert arrived()
+
+
+def test_a_flap_opens_a_dialled_worker_to_no_neighbour(world):
+    site = set_up(world, Parts((4,), default_route=DefaultRoute.NONE), link=Link.DIALLED)
+    site.w1.set_lines("down")
+    wait_until_the_daemon_has_looked(world, "w1")
+    world.children.process("w1").send_signal(signal.SIGSTOP)
+    site.w1.set_lines("up")
+    site.w1.add_routes([4])
+    run(INTERNET, f"ip route add {world.node('w2')} via {site.w1.uplink.machine[4]}")
+    arrived = count_packets("w1", "prerouting", f"iifname eth0 ip daddr {world.node('w2')}")
+    entered = count_packets("w1", "postrouting", f"iifname eth0 ip daddr {world.node('w2')}")
+    wait_for("a packet arrives", lambda: answer((INTERNET, world.node("w2"), TRANSFER_PORT), 0.2) or arrived())
+    world.children.process("w1").send_signal(signal.SIGCONT)
+    assert entered() == 0
+
+
+def test_a_neighbours_connection_ends_when_its_lan_becomes_an_uplink(world):
+    site = set_up(world)
+    with connect("w1-nas", world.node("w2"), TRANSFER_PORT) as connection:
+        assert connection.recv(100).startswith(b"w2 ")
+        run("w1", f"ip route add default via {site.w1.lan.machine[4]} metric 900")
+        wait_until_the_daemon_has_looked(world, "w1")
+        arrived = count_packets("w1", "prerouting", f"iifname lan0 ip daddr {world.node('w2')}")
+        entered = count_packets("w1", "postrouting", f"iifname lan0 ip daddr {world.node('w2')}")
+        connection.sendall(b"query")
+        wait_for("the segment arrives", arrived)
+    assert entered() == 0
+
+
+@pytest.mark.needs("socat")
+def test_a_front_in_a_lan_behind_a_dialled_worker_does_not_make_that_an_uplink(world):
+    site = Site(world, Situation(PLAIN, PLAIN, link=Link.DIALLED))
+    front, worker = site.w1.lan.machine[4], site.w1.lan.router[4]
+    site.w1.nft(f"""table ip front {{ chain in {{ type nat hook prerouting priority -100
+        iifname eth0 tcp dport {PORT} dnat to {front}; }}; }}""")
+    world.children.start("front", [*world.launcher("w1-nas"), "socat", f"TCP-LISTEN:{PORT},fork", f"TCP:{worker}:{PORT}"])
+    site.set_up()
+    assert front in run("w1", f"ss -Htn sport = {PORT}")
+    assert answer(("w1-nas", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
 
 
 def test_programs_see_that_the_uplink_is_down_and_the_route_of_0_5_0_goes(world):

@@ -49,7 +49,7 @@ struct HostFacts: Sendable, Equatable {
     /// A pod's interface that has come since the survey is missing.
     let interfaceNames: [UInt32: String]
     /// The interfaces that lead to other machines: those with a gateway, a default route or the route to a server. Sorted.
-    let outerInterfaces: [String]
+    private(set) var outerInterfaces: [String]
     /// The addresses from which the CNI's VXLAN devices send, each with the port to which it sends.
     let vxlanSenders: [SocketEntry.End]
     /// The default routes, and those that overlap a `Watchlist`.
@@ -75,7 +75,13 @@ struct HostFacts: Sendable, Equatable {
 
     /// While the uplink is down, the last answers stay. Otherwise packets would take another way for a moment when it returns.
     func remembering(_ earlier: HostFacts?) -> HostFacts {
-        guard self.connectivity != .online, let earlier, earlier.connectivity != .neverOnline else { return self }
+        guard let earlier, earlier.connectivity != .neverOnline else { return self }
+        guard self.connectivity != .online else {
+            // A dialled worker counts as online for as long as it has an address.
+            var facts: HostFacts = self
+            if facts.outerInterfaces.isEmpty { facts.outerInterfaces = earlier.outerInterfaces }
+            return facts
+        }
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(), vxlanSenders: self.vxlanSenders,

@@ -59,28 +59,31 @@ struct HostSurvey {
             inEffect.append(
                 .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
         }
-        // A proxy in a container does not make its bridge a way out.
-        let linkExits: [UInt32] = (linkRoutes + (try self.routesToCallers())).flatMap(\.exits).filter {
-            !LANs.isVirtual(self.interfaceNames[$0] ?? "")
-        }
-        let exits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits) + linkExits + self.networks.uplinks
         let isOnline: Bool = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: self.names(of: exits).filter { !PodInterfaces.includes($0) },
+            outerInterfaces: try self.outerInterfaces(routes: routes, linkRoutes: linkRoutes),
             vxlanSenders: self.vxlanSenders.filter { AddressFamily($0.address) == family }, routes: inEffect.withoutDuplicates(),
             defaultRoute: try self.defaultRoute(family), linksByDefaultRoute: linksByDefaultRoute,
             connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
     }
 
-    /// The routes by which a dialled worker answers its servers. A front on the machine itself shows no way out.
-    private func routesToCallers() throws(KernelError) -> [Route] {
-        var routes: [Route] = []
-        for caller in self.input.links.callers {
-            if let route = try self.ownRoute(to: caller, Self.exemptFlow), !route.isLocal { routes.append(route) }
+    private func outerInterfaces(routes: [Route], linkRoutes: [Route]) throws(KernelError) -> [String] {
+        func withoutPods(_ exits: [UInt32]) -> [String] { self.names(of: exits).filter { !PodInterfaces.includes($0) } }
+        // A proxy or a front in a container does not make its bridge a way out.
+        func exits(of routes: [Route]) -> [UInt32] {
+            routes.flatMap(\.exits).filter { !LANs.isVirtual(self.interfaceNames[$0] ?? "") }
         }
-        return routes
+        let defaultExits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits)
+        let uplinks: [String] = withoutPods(defaultExits + exits(of: linkRoutes) + self.networks.uplinks)
+        guard uplinks.isEmpty else { return uplinks }
+        // A dialled worker's callers are weaker evidence, because a front may stand in a LAN behind it.
+        var callerRoutes: [Route] = []
+        for caller in self.input.links.callers {
+            if let route = try self.ownRoute(to: caller, Self.exemptFlow), !route.isLocal { callerRoutes.append(route) }
+        }
+        return withoutPods(exits(of: callerRoutes))
     }
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }

@@ -9,7 +9,8 @@ package struct LANs: Equatable, Sendable {
 
     /// How CNIs, kube-proxy and container runtimes name the devices that have an address.
     private static let virtualPrefixes: [String] = [
-        "antrea", "br-", "cali", "cilium", "cni", "docker", "flannel", "kube", "lxc", "lxd", "ovn", "podman", "tunl", "virbr",
+        "antrea", "br-", "cali", "cilium", "cni", "docker", "flannel", "kube", "lxc", "lxd", "nerdctl", "ovn", "podman", "tunl",
+        "virbr",
         "vxlan", "weave",
     ]
 

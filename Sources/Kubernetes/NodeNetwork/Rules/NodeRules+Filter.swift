@@ -77,10 +77,12 @@ extension NodeRules {
     }
 
     /// A neighbour that routes through a client's machine would be masqueraded as the worker. It may only use Services.
+    /// Every packet is checked, because a connection may have begun just before its interface was known as an uplink.
     private var neighbourRules: [Ruleset.Rule] {
         guard self.input.side != .server else { return [] }
+        let notForServices: [Ruleset.Rule] = [[.fromInitiator, .noDestinationNAT], [.untracked]]
         return self.outerInterfaces.flatMap { interface in
-            Statement.withoutDNAT.map { [.outputInterface(self.device), .inputInterface(interface), .notEstablished, $0, .drop] }
+            notForServices.map { [.outputInterface(self.device), .inputInterface(interface)] + $0 + [.drop] }
         }
     }
 

@@ -111,6 +111,11 @@ struct NodeRules {
             } else {
                 late += [[.outputInterface(self.device), .source(in: family.own), .return], match + [.masquerade]]
             }
+            // On the fallback route too. The other controller may have no route back to a pod, and would answer by its default route.
+            if let controller = family.plan.fallback {
+                let hop = Statement.nextHop(in: .init("fallback", family.family, ranges: [CIDR(controller.address)]))
+                late.append([.destination(in: family.nodes), hop, .sourceOutside(family.own), .sourceNAT(family.plan.source)])
+            }
         }
         if self.input.isRemote {
             // A UDP socket that was connected by the route of last resort keeps the node address when the real route comes.
