@@ -99,7 +99,7 @@ struct Machine {
     func facts(_ family: AddressFamily = .ipv4) -> HostFacts {
         HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
-            vxlanSenders: [],
+            callerInterfaces: [], vxlanSenders: [],
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
             linksByDefaultRoute: self.linksByDefaultRoute, connectivity: self.connectivity,
             otherRules: .init(

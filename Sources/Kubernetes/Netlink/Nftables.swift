@@ -12,8 +12,8 @@ package enum Nftables {
         /// The encodings include the counters.
         package var rules: [[UInt8]] = []
         package var elementCount = 0
-        /// With the flag `dormant`, a table keeps its rules, but no packet meets them.
-        package var flags: UInt32 = 0
+        /// The flags of the table and of any stand-in, by name. A `dormant` table keeps its rules, but no packet meets them.
+        package var flags: [String: UInt32] = [:]
     }
 
     /// Reading larger sets at every check would be too expensive.
@@ -42,10 +42,11 @@ package enum Nftables {
         var listing = Listing()
         // The header has a number that changes with any program's rules.
         try socket.dump(.nftables(NFT_MSG_GETRULE, of: ruleset.table)) { listing.rules.append(Array($0.dropFirst(4))) }
+        let names: [String] = [ruleset.table, Ruleset.standIn(for: ruleset.table)]
         try socket.dump(.nftables(NFT_MSG_GETTABLE, of: ruleset.table)) { body in
             let table = NetlinkAttributes(body.dropFirst(4))
-            guard table[NFTA_TABLE_NAME]?.text == ruleset.table else { return }
-            listing.flags = table[NFTA_TABLE_FLAGS]?.integer(UInt32.self).bigEndian ?? 0
+            guard let name = table[NFTA_TABLE_NAME]?.text, names.contains(name) else { return }
+            listing.flags[name] = table[NFTA_TABLE_FLAGS]?.integer(UInt32.self).bigEndian ?? 0
         }
         for set in ruleset.sets where set.count ?? .max <= Self.largestListedSet {
             listing.elementCount += try Self.elements(of: set, in: ruleset.table, socket).count

@@ -113,6 +113,9 @@ def test_a_table_that_a_killed_daemon_has_left_half_replaced_guards_and_is_repla
     assert leaked() == 0
     assert "chain guard" in ruleset("w1")
 
+    run("w1", f"nft -f {standby}")
+    assert "chain guard" in ruleset("w1"), "a running daemon removes one too"
+
     office.children.kill("w1")
     run("w1", f"nft -f {standby}")
     office.must("w1", "leave", "--force")

@@ -18,7 +18,7 @@ from support.doctor import doctor
 
 from .host import BOTH, WEBSITE, Forwarded
 from .parts import CNI, DefaultRoute, Firewall, Line, Link, Parts, Situation
-from .site import SERVICE, Site, answer, wait_until_the_daemon_has_looked
+from .site import PRIVATE, SERVICE, Site, answer, wait_until_the_daemon_has_looked
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "conntrack")]
 PLAIN = Parts(BOTH)
@@ -166,15 +166,32 @@ def test_a_neighbours_connection_ends_when_its_lan_becomes_an_uplink(world):
 
 
 @pytest.mark.needs("socat")
-def test_a_front_in_a_lan_behind_a_dialled_worker_does_not_make_that_an_uplink(world):
-    site = Site(world, Situation(PLAIN, PLAIN, link=Link.DIALLED))
+def test_a_front_in_a_lan_behind_a_dialled_worker_does_not_close_that_lan(world):
+    """The worker has no uplink for IPv6, and then none at all."""
+    site = Site(world, Situation(PLAIN, Parts((4,), line=Line.PPP), link=Link.DIALLED, is_dual_stack=True))
     front, worker = site.w1.lan.machine[4], site.w1.lan.router[4]
     site.w1.nft(f"""table ip front {{ chain in {{ type nat hook prerouting priority -100
-        iifname eth0 tcp dport {PORT} dnat to {front}; }}; }}""")
+        iifname ppp0 tcp dport {PORT} dnat to {front}; }}; }}""")
     world.children.start("front", [*world.launcher("w1-nas"), "socat", f"TCP-LISTEN:{PORT},fork", f"TCP:{worker}:{PORT}"])
     site.set_up()
     assert front in run("w1", f"ss -Htn sport = {PORT}")
     assert answer(("w1-nas", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
+    site.w1.remove_routes()
+    wait_until_the_daemon_has_looked(world, "w1")
+    entered = count_packets("w1", "postrouting", "iifname lan0 oifname gotunnel0")
+    wait_for("its packets enter the tunnel", lambda: answer(("w1-nas", world.node("w2"), TRANSFER_PORT), 0.2) or entered())
+
+
+def test_an_ordinary_nodes_fallback_route_serves_its_pods_and_not_its_provider(world):
+    site = set_up(world, link=Link.ORDINARY_NODE, has_private_internal_ip=True)
+    world["w1"].stop()
+    for version in BOTH:
+        path = "w1-pod", world.node("w2", version), TRANSFER_PORT
+        assert wait_for("the pod gets through", lambda path=path: answer(path, 1)) == f"w2 {PRIVATE.machine[version]}"
+        run(INTERNET, f"ip route add {world.node('w2', version)} via {site.w1.uplink.machine[version]}")
+        arrived = count_packets("w1", "prerouting", f"iifname eth0 tcp dport {TRANSFER_PORT}", "inet")
+        assert answer((INTERNET, *path[1:]), 0.5) is None
+        assert arrived()
 
 
 def test_programs_see_that_the_uplink_is_down_and_the_route_of_0_5_0_goes(world):

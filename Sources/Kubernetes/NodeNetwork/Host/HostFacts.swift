@@ -50,6 +50,8 @@ struct HostFacts: Sendable, Equatable {
     let interfaceNames: [UInt32: String]
     /// The interfaces that lead to other machines: those with a gateway, a default route or the route to a server. Sorted.
     private(set) var outerInterfaces: [String]
+    /// On a dialled worker: the interfaces by which it answers its servers, or a front that stands in a LAN behind it. Sorted.
+    private(set) var callerInterfaces: [String]
     /// The addresses from which the CNI's VXLAN devices send, each with the port to which it sends.
     let vxlanSenders: [SocketEntry.End]
     /// The default routes, and those that overlap a `Watchlist`.
@@ -80,11 +82,13 @@ struct HostFacts: Sendable, Equatable {
             // A dialled worker counts as online for as long as it has an address.
             var facts: HostFacts = self
             if facts.outerInterfaces.isEmpty { facts.outerInterfaces = earlier.outerInterfaces }
+            if facts.callerInterfaces.isEmpty { facts.callerInterfaces = earlier.callerInterfaces }
             return facts
         }
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(), vxlanSenders: self.vxlanSenders,
+            outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(),
+            callerInterfaces: earlier.callerInterfaces, vxlanSenders: self.vxlanSenders,
             routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute,
             linksByDefaultRoute: earlier.linksByDefaultRoute, connectivity: .offline, otherRules: self.otherRules)
     }

@@ -59,31 +59,34 @@ struct HostSurvey {
             inEffect.append(
                 .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
         }
+        let defaultExits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits)
         let isOnline: Bool = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: try self.outerInterfaces(routes: routes, linkRoutes: linkRoutes),
+            outerInterfaces: self.namesWithoutPods(of: defaultExits + self.exits(ofLinks: linkRoutes) + self.networks.uplinks),
+            callerInterfaces: self.namesWithoutPods(of: self.exits(ofLinks: try self.routesToCallers())),
             vxlanSenders: self.vxlanSenders.filter { AddressFamily($0.address) == family }, routes: inEffect.withoutDuplicates(),
             defaultRoute: try self.defaultRoute(family), linksByDefaultRoute: linksByDefaultRoute,
             connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
     }
 
-    private func outerInterfaces(routes: [Route], linkRoutes: [Route]) throws(KernelError) -> [String] {
-        func withoutPods(_ exits: [UInt32]) -> [String] { self.names(of: exits).filter { !PodInterfaces.includes($0) } }
-        // A proxy or a front in a container does not make its bridge a way out.
-        func exits(of routes: [Route]) -> [UInt32] {
-            routes.flatMap(\.exits).filter { !LANs.isVirtual(self.interfaceNames[$0] ?? "") }
-        }
-        let defaultExits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits)
-        let uplinks: [String] = withoutPods(defaultExits + exits(of: linkRoutes) + self.networks.uplinks)
-        guard uplinks.isEmpty else { return uplinks }
-        // A dialled worker's callers are weaker evidence, because a front may stand in a LAN behind it.
-        var callerRoutes: [Route] = []
+    /// A proxy or a front in a container does not make its bridge a way out.
+    private func exits(ofLinks routes: [Route]) -> [UInt32] {
+        routes.flatMap(\.exits).filter { !LANs.isVirtual(self.interfaceNames[$0] ?? "") }
+    }
+
+    /// A front on the machine itself shows no interface.
+    private func routesToCallers() throws(KernelError) -> [Route] {
+        var routes: [Route] = []
         for caller in self.input.links.callers {
-            if let route = try self.ownRoute(to: caller, Self.exemptFlow), !route.isLocal { callerRoutes.append(route) }
+            if let route = try self.ownRoute(to: caller, Self.exemptFlow), !route.isLocal { routes.append(route) }
         }
-        return withoutPods(exits(of: callerRoutes))
+        return routes
+    }
+
+    private func namesWithoutPods(of interfaces: [UInt32]) -> [String] {
+        self.names(of: interfaces).filter { !PodInterfaces.includes($0) }
     }
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }

@@ -81,8 +81,12 @@ extension NodeRules {
     private var neighbourRules: [Ruleset.Rule] {
         guard self.input.side != .server else { return [] }
         let notForServices: [Ruleset.Rule] = [[.fromInitiator, .noDestinationNAT], [.untracked]]
-        return self.outerInterfaces.flatMap { interface in
-            notForServices.map { [.outputInterface(self.device), .inputInterface(interface)] + $0 + [.drop] }
+        let toNodes: [Ruleset.Rule] = [[.outputInterface(self.device)]] + self.families.compactMap(\.byFallbackRoute)
+        // The callers are the last evidence of where strangers are. They let nothing bypass the tunnel, as an uplink would.
+        let interfaces: [String] =
+            self.outerInterfaces.isEmpty ? self.families[0].plan.facts.callerInterfaces : self.outerInterfaces
+        return interfaces.flatMap { interface in
+            toNodes.flatMap { way in notForServices.map { way + [.inputInterface(interface)] + $0 + [.drop] } }
         }
     }
 

@@ -35,6 +35,14 @@ struct NodeRules {
             return self.list.exemptEndpoints.isEmpty ? nil : [.transport(.tcp), .destination(in: links)]
         }
 
+        /// Matches a packet that takes the fallback route in place of the device; nil if there is no such route.
+        var byFallbackRoute: Ruleset.Rule? {
+            guard let controller = self.plan.fallback else { return nil }
+            return [
+                .destination(in: self.nodes), .nextHop(in: .init("fallback", self.family, ranges: [CIDR(controller.address)])),
+            ]
+        }
+
         init(_ state: KernelState.Family) {
             let family: AddressFamily = state.plan.family
             self.plan = state.plan
@@ -112,9 +120,8 @@ struct NodeRules {
                 late += [[.outputInterface(self.device), .source(in: family.own), .return], match + [.masquerade]]
             }
             // On the fallback route too. The other controller may have no route back to a pod, and would answer by its default route.
-            if let controller = family.plan.fallback {
-                let hop = Statement.nextHop(in: .init("fallback", family.family, ranges: [CIDR(controller.address)]))
-                late.append([.destination(in: family.nodes), hop, .sourceOutside(family.own), .sourceNAT(family.plan.source)])
+            if let fallback = family.byFallbackRoute {
+                late.append(fallback + [.sourceOutside(family.own), .sourceNAT(family.plan.source)])
             }
         }
         if self.input.isRemote {
