@@ -21,11 +21,13 @@ import Testing
         #expect(self.machine.facts().remembering(offline).routes == [])
     }
 
-    @Test mutating func aMachineThatCountsAsOnlineKeepsItsUplinkUntilItHasAnother() {
+    @Test mutating func aDialledWorkerKeepsItsCallersInterfaceUntilItHasAnother() {
+        self.machine.callerInterfaces = ["eth0"]
         let earlier = self.machine.facts()
-        self.machine.routes = []
-        #expect(self.machine.facts().outerInterfaces == [])
-        #expect(self.machine.facts().remembering(earlier).outerInterfaces == ["eth0"])
+        self.machine.callerInterfaces = []
+        #expect(self.machine.facts().remembering(earlier).callerInterfaces == ["eth0"])
+        self.machine.callerInterfaces = ["eth1"]
+        #expect(self.machine.facts().remembering(earlier).callerInterfaces == ["eth1"])
     }
 
     @Test(

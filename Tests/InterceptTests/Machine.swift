@@ -35,6 +35,7 @@ struct Machine {
     var routes: [HostFacts.OwnRoute] = []
     var defaultRoute = HostFacts.DefaultRoute.present
     var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
+    var callerInterfaces: [String] = []
     var connectivity = HostFacts.Connectivity.online
     var priorities = RulePriorities()
 
@@ -99,7 +100,7 @@ struct Machine {
     func facts(_ family: AddressFamily = .ipv4) -> HostFacts {
         HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
-            callerInterfaces: [], vxlanSenders: [],
+            callerInterfaces: self.callerInterfaces, vxlanSenders: [],
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
             linksByDefaultRoute: self.linksByDefaultRoute, connectivity: self.connectivity,
             otherRules: .init(

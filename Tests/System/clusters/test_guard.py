@@ -136,6 +136,9 @@ def test_what_a_pod_sends_by_the_fallback_route_has_its_nodes_source(world):
     wait_for("c2 has its fallback", lambda: "metric 17001" in run("c2", "ip route"))
     world["c2"].stop()
     assert wait_for_answer("far-pod", world.node("w1"), "w1") == INTERNAL["c2"]
+    # A machine of the LAN keeps its own, or c1 would not track its datagrams, and refuse the replies.
+    run("nas", f"ip route add 198.19.0.0/16 via {INTERNAL['c2']}", "sysctl -w net.ipv4.conf.all.accept_redirects=0")
+    assert ask("nas", world.node("w1"), TRANSFER_PORT, socket.SOCK_DGRAM).startswith("w1 ")
 
 
 def test_a_listed_host_does_not_take_the_default_route_when_its_own_route_goes(office):

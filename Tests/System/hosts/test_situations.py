@@ -167,7 +167,7 @@ def test_a_neighbours_connection_ends_when_its_lan_becomes_an_uplink(world):
 
 @pytest.mark.needs("socat")
 def test_a_front_in_a_lan_behind_a_dialled_worker_does_not_close_that_lan(world):
-    """The worker has no uplink for IPv6, and then none at all."""
+    """The worker has no uplink for IPv6, and for a moment the wrong one."""
     site = Site(world, Situation(PLAIN, Parts((4,), line=Line.PPP), link=Link.DIALLED, is_dual_stack=True))
     front, worker = site.w1.lan.machine[4], site.w1.lan.router[4]
     site.w1.nft(f"""table ip front {{ chain in {{ type nat hook prerouting priority -100
@@ -176,10 +176,10 @@ def test_a_front_in_a_lan_behind_a_dialled_worker_does_not_close_that_lan(world)
     site.set_up()
     assert front in run("w1", f"ss -Htn sport = {PORT}")
     assert answer(("w1-nas", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
-    site.w1.remove_routes()
-    wait_until_the_daemon_has_looked(world, "w1")
-    entered = count_packets("w1", "postrouting", "iifname lan0 oifname gotunnel0")
-    wait_for("its packets enter the tunnel", lambda: answer(("w1-nas", world.node("w2"), TRANSFER_PORT), 0.2) or entered())
+    for change in "add", "delete":
+        run("w1", f"ip -6 route {change} default via {site.w1.lan.machine[6]}")
+        wait_until_the_daemon_has_looked(world, "w1")
+    assert answer(("w1-nas", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
 
 
 def test_an_ordinary_nodes_fallback_route_serves_its_pods_and_not_its_provider(world):

@@ -49,7 +49,7 @@ struct HostFacts: Sendable, Equatable {
     /// A pod's interface that has come since the survey is missing.
     let interfaceNames: [UInt32: String]
     /// The interfaces that lead to other machines: those with a gateway, a default route or the route to a server. Sorted.
-    private(set) var outerInterfaces: [String]
+    let outerInterfaces: [String]
     /// On a dialled worker: the interfaces by which it answers its servers, or a front that stands in a LAN behind it. Sorted.
     private(set) var callerInterfaces: [String]
     /// The addresses from which the CNI's VXLAN devices send, each with the port to which it sends.
@@ -81,7 +81,6 @@ struct HostFacts: Sendable, Equatable {
         guard self.connectivity != .online else {
             // A dialled worker counts as online for as long as it has an address.
             var facts: HostFacts = self
-            if facts.outerInterfaces.isEmpty { facts.outerInterfaces = earlier.outerInterfaces }
             if facts.callerInterfaces.isEmpty { facts.callerInterfaces = earlier.callerInterfaces }
             return facts
         }

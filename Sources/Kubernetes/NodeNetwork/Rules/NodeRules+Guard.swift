@@ -34,9 +34,7 @@ extension NodeRules {
     private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 }
 
     private func fallbackRules(_ family: Family) -> [Ruleset.Rule] {
-        guard let controller = family.plan.fallback, let lan = family.plan.facts.interfaceNames[controller.interface] else {
-            return []
-        }
+        guard let controller = family.plan.fallback, let lan = family.fallbackInterface else { return [] }
         let overLAN: Ruleset.Rule = [.outputInterface(lan), .destination(in: family.nodes)]
         let permission: Ruleset.Rule = overLAN + [.nextHop(in: family.hosts), .return]
         guard self.input.fallback == .suspended else { return [permission] }

@@ -35,6 +35,8 @@ struct NodeRules {
             return self.list.exemptEndpoints.isEmpty ? nil : [.transport(.tcp), .destination(in: links)]
         }
 
+        var fallbackInterface: String? { self.plan.fallback.flatMap { self.plan.facts.interfaceNames[$0.interface] } }
+
         /// Matches a packet that takes the fallback route in place of the device; nil if there is no such route.
         var byFallbackRoute: Ruleset.Rule? {
             guard let controller = self.plan.fallback else { return nil }
@@ -99,10 +101,7 @@ struct NodeRules {
 
     /// An ordinary Node's LAN counts even without a router.
     var outerInterfaces: [String] {
-        let names: [String] = self.families.map(\.plan).flatMap { plan in
-            plan.facts.outerInterfaces
-                + [plan.fallback.flatMap { plan.facts.interfaceNames[$0.interface] }].compactMap(\.self)
-        }
+        let names: [String] = self.families.flatMap(\.plan.facts.outerInterfaces) + self.families.compactMap(\.fallbackInterface)
         return Set(names).sorted()
     }
 
@@ -119,10 +118,7 @@ struct NodeRules {
             } else {
                 late += [[.outputInterface(self.device), .source(in: family.own), .return], match + [.masquerade]]
             }
-            // On the fallback route too. The other controller may have no route back to a pod, and would answer by its default route.
-            if let fallback = family.byFallbackRoute {
-                late.append(fallback + [.sourceOutside(family.own), .sourceNAT(family.plan.source)])
-            }
+            late += self.fallbackSourceNAT(family)
         }
         if self.input.isRemote {
             // A UDP socket that was connected by the route of last resort keeps the node address when the real route comes.
@@ -133,6 +129,13 @@ struct NodeRules {
         // Before kube-proxy and the CNI. On a device without an address, their masquerading would take any interface's.
         if !early.isEmpty { self.add(.init("source_nat", .nat, .postrouting, priority: 90, early)) }
         if !late.isEmpty { self.add(.init("postrouting", .nat, .postrouting, priority: 110, late)) }
+    }
+
+    /// The other controller may have no route back to a pod, and would answer by its default route. What has come in by the LAN
+    /// keeps its source, because that controller answers it the same way.
+    private func fallbackSourceNAT(_ family: Family) -> [Ruleset.Rule] {
+        guard let match = family.byFallbackRoute, let lan = family.fallbackInterface else { return [] }
+        return [match + [.otherInputInterface(than: lan), .sourceOutside(family.own), .sourceNAT(family.plan.source)]]
     }
 
     /// An overlay that is sent to another address of a Node gets the address by which the tunnel knows that Node. All other rules
