@@ -82,6 +82,6 @@ import Testing
         machine.input.fallback = .suspended
         #expect(machine.state.ipv4.routing.routes == given.state.ipv4.routing.routes)
         let added = machine.state.ruleset.sets.filter { !given.state.ruleset.sets.contains($0) }
-        #expect(added == [Ruleset.NamedSet("upgrade", expiring: given.assignment.fallbacks[0], seconds: 15)])
+        #expect(added == [Ruleset.NamedSet("upgrade", .ipv4, expiring: given.assignment.hosts, seconds: 15)])
     }
 }

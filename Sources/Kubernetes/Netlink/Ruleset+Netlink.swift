@@ -87,8 +87,8 @@ extension Ruleset.NamedSet {
             case .countedPorts: (port, 2, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
             case .countedAddresses, .learnedAddresses:
                 (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
-            case .expiring(let element, _):
-                (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue, [Self.element(element.bytes)])
+            case .expiring(let addresses, _):
+                (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue, addresses.map { Self.element($0.bytes) })
             case .translations(let map): (address, self.family.addressLength, NFT_SET_MAP.rawValue, map.map(Self.element(of:)))
             case .endpoints(let endpoints):
                 (

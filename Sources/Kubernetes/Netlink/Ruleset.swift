@@ -51,8 +51,8 @@ package struct Ruleset: Sendable, Equatable {
             case countedAddresses
             /// Addresses that rules add and the kernel expires.
             case learnedAddresses
-            /// The kernel removes the address after so many seconds.
-            case expiring(IPAddress, seconds: Int)
+            /// The kernel removes the addresses after so many seconds.
+            case expiring([IPAddress], seconds: Int)
             /// A map from addresses to addresses.
             case translations([IPAddress: IPAddress])
         }
@@ -93,10 +93,10 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .translations(ipv4Translations)
         }
 
-        package init(_ name: String, expiring address: IPAddress, seconds: Int) {
-            self.family = AddressFamily(address)
-            self.name = "\(name)_\(self.family.keyword)"
-            self.elements = .expiring(address, seconds: seconds)
+        package init(_ name: String, _ family: AddressFamily, expiring addresses: [IPAddress], seconds: Int) {
+            self.name = "\(name)_\(family.keyword)"
+            self.family = family
+            self.elements = .expiring(addresses, seconds: seconds)
         }
 
         package init(learningAddresses name: String, _ family: AddressFamily) {

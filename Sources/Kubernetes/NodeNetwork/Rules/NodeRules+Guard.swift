@@ -34,11 +34,13 @@ extension NodeRules {
     private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 }
 
     private func fallbackRules(_ family: Family) -> [Ruleset.Rule] {
-        guard let controller = family.plan.fallback, let lan = family.fallbackInterface else { return [] }
+        guard let lan = family.fallbackInterface else { return [] }
         let overLAN: Ruleset.Rule = [.outputInterface(lan), .destination(in: family.nodes)]
         let permission: Ruleset.Rule = overLAN + [.nextHop(in: family.hosts), .return]
         guard self.input.fallback == .suspended else { return [permission] }
-        let suspended = Ruleset.NamedSet("upgrade", expiring: controller.address, seconds: Self.suspensionSeconds)
+        // The route changes after the table, and so may still name another controller than the plan.
+        let suspended = Ruleset.NamedSet(
+            "upgrade", family.family, expiring: family.plan.machines, seconds: Self.suspensionSeconds)
         return [overLAN + [.nextHop(in: suspended), .drop], permission]
     }
 
