@@ -170,7 +170,7 @@ def test_the_cluster_and_each_worker_can_turn_them_off(world):
         with network_namespace("w2"):
             other = socket.create_server(("", PORT))
         with other:
-            world.set_settings("{}")
+            world.set_settings("kubernetes: {direct_links: true}")
             world.wait_until_direct("w1", "w2")
             assert any(line.startswith("warning client.listen: cannot listen") for line in doctor(world["w2"], "paths"))
         wait_for("w2 has the port", lambda: world.listens("w2"))
