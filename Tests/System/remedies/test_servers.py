@@ -125,7 +125,7 @@ def test_firewall(clinic):
     run("nft", f"""add table ip test; add chain ip test in {{ type filter hook input priority 0; }}
         add rule ip test in tcp dport {port} drop""")
     for machine in (clinic.c1, clinic.w1):
-        clinic.finding(machine, "port", f"firewalls allow TCP port {port}")
+        clinic.finding(machine, "port", f'the rule "tcp dport {port} drop" in the chain in of the nftables table ip test')
     run("nft", f"insert rule ip test in tcp dport {port} accept")
     clinic.assert_healthy()
 

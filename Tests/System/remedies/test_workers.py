@@ -72,7 +72,7 @@ def test_two_copies_of_one_installation(clinic):
     shutil.copytree(clinic.w1.root, clone.root, ignore=shutil.ignore_patterns("run"))
     clone.configuration.write_text(clone.configuration.read_text().replace(str(clinic.w1.root), str(clone.root)))
     clone.start()
-    clinic.finding(clinic.w1, "fault daemon", "another process with this client's state directory")
+    clinic.finding(clinic.w1, "fault daemon", "join a cloned disk under its own name")
     clone.stop()
     clone.ctl("leave", "--keep-token", "--yes")
     clone.set_up("join", clinic.c1.invite("clone"))
@@ -223,7 +223,8 @@ def test_machine_that_is_not_set_up(programs, directory, foreign):
 
 def test_own_file_with_a_mistake_is_still_examined(programs, directory):
     (directory / "config.yaml").write_text("client:\n  server_addr: [\n")
-    assert "config.yaml:" in attempt(programs / "gotunnelctl", "doctor", cwd=directory).stdout.splitlines()[1]
+    lines = attempt(programs / "gotunnelctl", "doctor", cwd=directory).stdout.splitlines()
+    assert [line for line in lines if line.split()[:2] == ["FAULT", "configuration"] and "config.yaml:" in line]
 
 
 def test_config_check_without_root_asks_for_root(programs, directory):
