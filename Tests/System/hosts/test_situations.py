@@ -17,7 +17,7 @@ from tunnelkit.world import PORT
 from support.doctor import doctor
 
 from .host import BOTH, WEBSITE, Forwarded
-from .parts import CNI, DefaultRoute, Firewall, Line, Link, Parts, Situation
+from .parts import CNI, DefaultRoute, Firewall, Line, Link, Parts, SecondUplink, Situation
 from .site import PRIVATE, SERVICE, Site, answer, wait_until_the_daemon_has_looked
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "conntrack")]
@@ -125,9 +125,9 @@ def test_a_lan_with_another_router_keeps_its_own_path_to_the_controller(world):
     assert answer(("w1-nas", world.node("c1"), TRANSFER_PORT)) == f"c1 {site.w1.uplink.machine[4]}"
 
 
-@pytest.mark.parametrize("line", Line)
-def test_the_line_by_which_a_worker_is_dialled_is_an_uplink_even_without_a_default_route(world, line):
-    site = set_up(world, Parts((4,), line=line, default_route=DefaultRoute.NONE), link=Link.DIALLED)
+@pytest.mark.parametrize(("line", "second"), [(Line.PPP, SecondUplink.NONE), (Line.ETHERNET, SecondUplink.BY_SOURCE)])
+def test_the_line_by_which_a_worker_is_dialled_is_closed_even_without_a_default_route(world, line, second):
+    site = set_up(world, Parts((4,), line, DefaultRoute.NONE, second), link=Link.DIALLED)
     run(INTERNET, f"ip route add {world.node('w2')} via {site.w1.uplink.machine[4]}")
     arrived = count_packets("w1", "prerouting", f"iifname {site.w1.device} ip daddr {world.node('w2')}")
     for _ in "after join", "after a restart":

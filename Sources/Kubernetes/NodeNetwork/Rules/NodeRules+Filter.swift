@@ -82,9 +82,11 @@ extension NodeRules {
         guard self.input.side != .server else { return [] }
         let notForServices: [Ruleset.Rule] = [[.fromInitiator, .noDestinationNAT], [.untracked]]
         let toNodes: [Ruleset.Rule] = [[.outputInterface(self.device)]] + self.families.compactMap(\.byFallbackRoute)
-        // The callers are the last evidence of where strangers are. They let nothing bypass the tunnel, as an uplink would.
-        let interfaces: [String] =
-            self.outerInterfaces.isEmpty ? self.families[0].plan.facts.callerInterfaces : self.outerInterfaces
+        // A caller in a connected subnet may be a front in the worker's own LAN, and so counts only without an uplink.
+        let facts: HostFacts = self.families[0].plan.facts
+        let mayBeFront: Bool = self.input.links.callers.contains { facts.networks.interface(onLinkWith: $0) != nil }
+        let closesCallers: Bool = self.outerInterfaces.isEmpty || !mayBeFront
+        let interfaces: [String] = Set(self.outerInterfaces + (closesCallers ? facts.callerInterfaces : [])).sorted()
         return interfaces.flatMap { interface in
             toNodes.flatMap { way in notForServices.map { way + [.inputInterface(interface)] + $0 + [.drop] } }
         }
