@@ -151,7 +151,7 @@ tarball:  ## makes a tarball with an installer in ./dist, for other distribution
 	@$(call release_build,,$(packaged))
 	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
-image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.7.0)
+image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.8.0)
 	@$(call release_build,image,gotunnelctl)
 	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
 

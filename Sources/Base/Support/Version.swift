@@ -3,7 +3,7 @@ import Glibc
 /// The version that all programs report in `--version`, status and metrics.
 package enum Version {
     /// Semantic version, `major.minor.patch`.
-    package static let current = "0.7.0"
+    package static let current = "0.8.0"
 
     /// The version of the installed package, which between releases also names the commit; nil if this program is not installed.
     /// The file is read once, on first use. A daemon does that at startup, before an upgrade can replace the file.
