@@ -14,20 +14,11 @@ import Testing
         self.machine.routes = []
         self.machine.connectivity = .neverOnline
         let offline = self.machine.facts().remembering(online)
-        #expect(offline.routes == online.routes && offline.outerInterfaces == ["eth0"] && offline.connectivity == .offline)
+        #expect(offline.routes == online.routes && offline.routerInterfaces == ["eth0"] && offline.connectivity == .offline)
         #expect(self.machine.facts().remembering(offline) == offline)
         #expect(self.machine.facts().remembering(self.machine.facts()).connectivity == .neverOnline)
         self.machine.connectivity = .online
         #expect(self.machine.facts().remembering(offline).routes == [])
-    }
-
-    @Test mutating func aDialledWorkerKeepsItsCallersInterfaceUntilItHasAnother() {
-        self.machine.callerInterfaces = ["eth0"]
-        let earlier = self.machine.facts()
-        self.machine.callerInterfaces = []
-        #expect(self.machine.facts().remembering(earlier).callerInterfaces == ["eth0"])
-        self.machine.callerInterfaces = ["eth1"]
-        #expect(self.machine.facts().remembering(earlier).callerInterfaces == ["eth1"])
     }
 
     @Test(
@@ -91,6 +82,6 @@ import Testing
             "docker0", "cni-podman0", "lxcbr0", "tun-office", "tun-de", "lxc0", "calibre0", "tun0", "veth0a1b2c3", "eth1", "wg0",
             "",
         ]
-        #expect((pods + others).filter(PodInterfaces.includes) == pods)
+        #expect((pods + others).filter(KnownInterface.leadsToPods) == pods)
     }
 }

@@ -78,7 +78,7 @@ extension Statement {
         case .reject: return name
         case .destinationPort(let ports), .originalDestinationPort(let ports): return "\(name) \(span(ports))"
         case .inputInterface(let text), .otherInputInterface(let text), .outputInterface(let text), .goto(let text),
-            .jump(let text):
+            .jump(let text), .sourceRouted(let text):
             return "\(name) \(text)"
         case .mark(let mark), .socketMark(let mark), .setMark(let mark), .mergeMark(let mark, _): return "\(name) \(hex(mark))"
         case .markBits(let bits, let mask): return "mark \(hex(bits & mask))/\(hex(mask))"

@@ -28,14 +28,16 @@ func lanHost(_ range: String, _ port: UInt16) -> LANHost {
 struct Machine {
     var input = NodeInput(
         assignment: NodeAssignment(
-            address: ip("198.19.0.1"), ranges: [NodeNetworkSettings.defaultCIDR], hosts: [ip("10.0.0.11"), ip("198.19.255.254")]),
-        side: .client(NodeInput.Links(servers: [endpoint("203.0.113.11:17000")])))
+            .worker(hostPorts: [:]), address: ip("198.19.0.1"), ranges: [NodeNetworkSettings.defaultCIDR],
+            hosts: [ip("10.0.0.11"), ip("198.19.255.254")]),
+        links: NodeInput.Links(servers: [endpoint("203.0.113.11:17000")]))
     var networks = HostNetworks()
     var interfaceNames: [UInt32: String] = [:]
     var routes: [HostFacts.OwnRoute] = []
     var defaultRoute = HostFacts.DefaultRoute.present
     var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
-    var callerInterfaces: [String] = []
+    var tunnelDevices: [HostFacts.TunnelDevice] = []
+    var ciliumPodRanges: [CIDR] = []
     var connectivity = HostFacts.Connectivity.online
     var priorities = RulePriorities()
 
@@ -49,12 +51,11 @@ struct Machine {
     static func controller(at address: String = "10.0.0.11", gateway: String = "10.0.0.1", peer: String = "10.0.0.12") -> Machine
     {
         var machine = Machine(address: address, gateway: gateway)
-        machine.input.side = .server
+        machine.input.links = NodeInput.Links()
         machine.assignment.address = ip("198.19.255.254")
         machine.assignment.hosts = [address, peer, "198.19.255.253", "198.19.255.254"].map(ip)
         machine.assignment.controllers = [address, peer].map(ip)
-        machine.assignment.internalIP = ip(address)
-        machine.assignment.fallbacks = [ip(peer)]
+        machine.assignment.kind = .controller(.init(internalIP: ip(address), fallbacks: [ip(peer)]))
         return machine
     }
 
@@ -62,7 +63,7 @@ struct Machine {
         var machine = Machine(address: "10.0.0.21", gateway: "10.0.0.1")
         machine.assignment.address = ip("10.0.0.21")
         machine.assignment.hosts.append(ip("10.0.0.21"))
-        machine.assignment.fallbacks = [ip("10.0.0.11")]
+        machine.assignment.kind = .ordinaryNode(fallbacks: [ip("10.0.0.11")])
         return machine
     }
 
@@ -72,8 +73,7 @@ struct Machine {
     }
 
     mutating func dial(_ servers: String..., proxy: String? = nil) {
-        self.input.side = .client(
-            NodeInput.Links(servers: Set(servers.map(endpoint)), proxies: proxy.map { [endpoint($0)] } ?? []))
+        self.input.links = NodeInput.Links(servers: Set(servers.map(endpoint)), proxies: proxy.map { [endpoint($0)] } ?? [])
     }
 
     /// Its servers answer, and the default route leads to them.
@@ -81,7 +81,7 @@ struct Machine {
         let addresses = self.input.links.addresses
         let route = DefaultRouteEntry(table: 254, length: 0, interfaces: [interface], gateways: self.networks.gateways)
         for address in addresses { self.linksByDefaultRoute[address] = route }
-        self.assignment.provenDefaultRoute = self.plan.defaultRoute(provenBy: Set(addresses))
+        self.input.learned.provenDefaultRoute = self.plan.defaultRoute(provenBy: Set(addresses))
     }
 
     mutating func add(_ address: String, length: Int = 24, on interface: String) {
@@ -97,10 +97,21 @@ struct Machine {
             .init(destination: cidr(destination), interfaces: [interface], gateways: gateway.map { [ip($0)] } ?? []))
     }
 
+    mutating func addVXLAN(_ name: String, port: Int, source: String? = nil) {
+        self.interfaceNames[UInt32(self.interfaceNames.count + 2)] = name
+        self.tunnelDevices.append(.init(name: name, traffic: Traffic(.udp, port...port), source: source.map(ip)))
+    }
+
+    mutating func give(_ role: InterfaceRole, to patterns: String...) {
+        for pattern in patterns { self.input.statedRoles[InterfacePattern(pattern)] = role }
+    }
+
     func facts(_ family: AddressFamily = .ipv4) -> HostFacts {
         HostFacts(
-            networks: self.networks, interfaceNames: self.interfaceNames, outerInterfaces: self.routes.isEmpty ? [] : ["eth0"],
-            callerInterfaces: self.callerInterfaces, vxlanSenders: [],
+            networks: self.networks, interfaceNames: self.interfaceNames,
+            routerInterfaces: Set(self.routes.filter(\.destination.isDefault).flatMap(\.interfaces)).sorted(),
+            tunnelDevices: self.tunnelDevices,
+            ciliumPodRanges: self.ciliumPodRanges.filter { AddressFamily($0.network) == family },
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
             linksByDefaultRoute: self.linksByDefaultRoute, connectivity: self.connectivity,
             otherRules: .init(

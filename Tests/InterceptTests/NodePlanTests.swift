@@ -82,11 +82,12 @@ import Testing
 
     @Test func aServerFallsBackToTheFirstControllerOnItsSubnet() {
         var machine = Machine.controller()
-        machine.assignment.fallbacks = ["172.16.0.1", "10.0.0.11", "10.0.0.12"].map(ip)
+        let fallbacks = ["172.16.0.1", "10.0.0.11", "10.0.0.12"].map(ip)
+        machine.assignment.kind = .controller(.init(internalIP: ip("10.0.0.11"), fallbacks: fallbacks))
         let routes = machine.state.ipv4.routing.routes.filter { $0.table == Route.mainTable }
         #expect(routes.map(\.gateways) == [[], [ip("10.0.0.12")]])
         #expect(routes.allSatisfy { $0.source == ip("10.0.0.11") } && routes[0].metric < routes[1].metric)
-        machine.assignment.fallbacks = [ip("172.16.0.1")]
+        machine.assignment.kind = .controller(.init(internalIP: ip("10.0.0.11"), fallbacks: [ip("172.16.0.1")]))
         #expect(machine.destinations(in: Route.mainTable).count == 1)
         #expect(machine.state.ipv4.rows()[0].reason?.contains("no other controller is on this machine's subnet") == true)
     }
@@ -97,8 +98,8 @@ import Testing
     ])
     mutating func aPodCIDRCountsOnlyIfTheCNIUsesIt(address: String, length: Int, interface: String, counts: Bool) {
         self.machine.add(address, length: length, on: interface)
-        self.machine.input.podRanges = OwnPodRanges(podCIDRs: [cidr("192.168.7.0/24")])
-        #expect(self.machine.plan.knownPodRanges.isEmpty != counts)
+        self.machine.input.learned.podCIDRs = [cidr("192.168.7.0/24")]
+        #expect(self.machine.input.podRanges.known(on: self.machine.facts()).isEmpty != counts)
     }
 
     @Test func refusalsAreCountedAcrossANewTableAndHaveBoundedSeries() {
@@ -137,16 +138,31 @@ import Testing
         var assignment = self.machine.assignment
         assignment.controllers = [ip("10.0.0.11")]
         assignment.announced = [ip("203.0.113.11"): ip("10.0.0.11")]
-        assignment.hostPorts = [ip("10.0.0.11"): [PortRange(22...22), PortRange(5_000...5_010)]]
-        assignment.provenDefaultRoute = DefaultRouteEntry(
+        assignment.kind = .worker(hostPorts: [ip("10.0.0.11"): [PortRange(22...22), PortRange(5_000...5_010)]])
+        var worker = NodeAssignmentFile.Contents(assignment: assignment)
+        worker.learned.provenDefaultRoute = DefaultRouteEntry(
             table: 254, length: 0, interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
-        assignment.callers = [ip("10.0.0.11"), ip("fd00::11")]
-        try file.save(assignment)
-        #expect(file.load() == assignment)
+        worker.learned.callers = [ip("10.0.0.11"), ip("fd00::11")]
+        worker.learned.podCIDRs = [cidr("10.244.1.0/24"), cidr("fd00:244:1::/64")]
+        worker.learned.inheritedLANs = ["eth1"]
+        var controller = NodeAssignmentFile.Contents(assignment: Machine.controller().assignment)
+        controller.assignment.kind = .controller(.init(aliases: [ip("203.0.113.11")], peerAliases: [ip("203.0.113.12")]))
+        controller.learned.neighbours = [ip("10.0.0.12")]
+        controller.learned.podPorts = [6_379]
+        let ordinary = NodeAssignmentFile.Contents(assignment: Machine.ordinaryNode.assignment)
+        for (contents, role) in [(worker, Role.client), (controller, .server), (ordinary, .client)] {
+            try file.save(contents)
+            #expect(file.load(as: role) == contents)
+        }
         let text = #"{"version":1,"address":"198.19.0.1","ranges":["198.19.0.0/16"],"hosts":[],"fallbacks":[]}"#
         try text.write(toFile: file.path, atomically: false, encoding: .utf8)
-        #expect(file.load() == NodeAssignment(address: assignment.address, ranges: assignment.ranges, hosts: []))
+        let first = try #require(file.load(as: .client))
+        #expect(
+            first.assignment == .init(.worker(hostPorts: [:]), address: assignment.address, ranges: assignment.ranges, hosts: []))
+        #expect(first.learned.inheritedLANs == nil, "the migration is due")
+        try file.save(first)
+        #expect(file.load(as: .client) == first, "and stays due until the worker has linked")
         try text.dropLast().write(toFile: file.path, atomically: false, encoding: .utf8)
-        #expect(file.load() == nil && file.exists)
+        #expect(file.load(as: .client) == nil && file.exists)
     }
 }

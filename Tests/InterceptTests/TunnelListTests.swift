@@ -66,7 +66,7 @@ import Testing
     ])
     mutating func onlyLinksThatAreAllPrivateLeaveAListedHostToTheDefaultRoute(servers: [String], entersTunnel: Bool) throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
-        self.machine.input.side = .client(.init(servers: Set(servers.map(endpoint))))
+        self.machine.input.links = .init(servers: Set(servers.map(endpoint)))
         self.machine.linkByDefaultRoute()
         #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
     }
@@ -89,7 +89,7 @@ import Testing
 
     @Test mutating func aDialledWorkersLinkSaysNothingOfItsDefaultRoute() throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
-        self.machine.input.side = .client(.init(servers: [endpoint("10.0.0.11:17000")], hasOtherWay: true))
+        self.machine.input.links = .init(servers: [endpoint("10.0.0.11:17000")], hasOtherWay: true)
         self.machine.linkByDefaultRoute()
         #expect(try self.lanEntry().way == .tunnel)
     }
@@ -107,9 +107,17 @@ import Testing
         self.machine.assignment.lanHosts = [lanHost("10.0.0.0/16", 8_080)]
         self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "10.0.5.8:8080")
         #expect(self.machine.list.exemptEndpoints == [endpoint("10.0.5.8:8080")])
-        #expect(self.machine.list.exemptNodeTraffic == [])
+        #expect(self.machine.list.exemptions.last?.senders == .machine)
         self.machine.dial("203.0.113.11:443", "tunnel.example.com:8443", proxy: "127.0.0.1:3128")
-        #expect(self.machine.list.exemptNodeTraffic == [Traffic(.tcp, 8_443...8_443)])
+        #expect(self.machine.list.exemptions.dropFirst() == [.init(target: .nodePort(8_443), senders: .machineAndContainers)])
+    }
+
+    @Test mutating func thePodsQueriesEnterOnlyIfANodeAdmitsDNS() {
+        #expect(self.machine.list.exemptions == [.init(target: .dns, senders: .all)])
+        var listening = self.machine
+        listening.assignment.kind = .worker(hostPorts: [ip("10.0.0.11"): [PortRange(53...53)]])
+        self.machine.assignment.clusterPorts = [PortRange(1...1_023)]
+        for machine in [listening, self.machine] { #expect(machine.list.exemptions == [.init(target: .dns, senders: .machine)]) }
     }
 
     @Test mutating func aFlowIsForgottenIfItsSourceBelongsToTheOtherWay() {
@@ -139,13 +147,38 @@ import Testing
         #expect(candidates.filter { Self.forwards(hosted, to: $0) } == ["100.64.0.7", "203.0.113.21", "10.0.7.7"])
     }
 
-    @Test(arguments: [("10.0.0.12", false, true), ("10.0.1.12", true, true), ("192.168.1.10", false, false)])
-    func theDefaultRouteCountsOnlyInAClusterWithOneSite(peer: String, isDialledPrivately: Bool, counts: Bool) {
+    @Test(arguments: [("10.0.0.12", false, true), ("10.0.1.12", true, true), ("10.0.1.12", false, false)])
+    func theDefaultRouteCountsOnlyInAClusterWithOneSite(peer: String, hasAnswered: Bool, counts: Bool) {
         var office = Machine.controller(peer: peer)
-        office.assignment.dialsPeersPrivately = isDialledPrivately
+        office.input.learned.neighbours = hasAnswered ? [ip(peer)] : []
         office.assignment.lanHosts = [lanHost("172.20.0.50", 2_049)]
         #expect(Self.forwards(office, to: "172.20.0.50") == counts)
         #expect(office.plan.distantLANHosts.isEmpty == counts)
         #expect(Self.forwards(office, to: peer) == (peer == "10.0.0.12"))
+        #expect(office.plan.worthDialling(among: office.assignment.controllers) == (counts ? [] : [ip(peer)]))
+    }
+
+    @Test func aPeersPublicAliasSaysNothingOfItsSite() {
+        var cloud = Machine.controller()
+        cloud.assignment.controllers.append(ip("203.0.113.12"))
+        #expect(!Self.forwards(cloud, to: "172.20.0.50"))
+        cloud.assignment.kind = .controller(.init(internalIP: ip("10.0.0.11"), peerAliases: [ip("203.0.113.12")]))
+        #expect(Self.forwards(cloud, to: "172.20.0.50"))
+    }
+
+    @Test func aRentedControllerDialsNoPrivateAddressThroughItsHoster() {
+        let rented = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1", peer: "192.168.1.10")
+        #expect(rented.plan.worthDialling(among: rented.assignment.controllers) == [])
+    }
+
+    @Test func aNeighbourIsForgottenWhenEitherControllerLeaves() {
+        let office = Machine.controller(peer: "10.0.1.12").assignment
+        let moved = Machine.controller(at: "192.168.1.10", peer: "10.0.1.12").assignment
+        for (next, stays) in [(office, true), (moved, false), (Machine.controller().assignment, false)] {
+            var learned = LearnedState()
+            learned.neighbours = [ip("10.0.1.12")]
+            learned.forgetNeighbours(between: office, and: next)
+            #expect(learned.neighbours.isEmpty != stays)
+        }
     }
 }

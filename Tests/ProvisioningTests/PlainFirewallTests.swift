@@ -21,6 +21,17 @@ import Testing
         #expect(self.isBlocked(iptables: "*filter\n:INPUT DROP [0:0]\n:own - [0:0]\n-A INPUT \(rules)\nCOMMIT\n") == blocks)
     }
 
+    @Test(arguments: [
+        ("ACCEPT", "-s 192.0.2.7/32 -j DROP", true), ("ACCEPT", "! -s 203.0.113.12/32 -p udp --dport 8472 -j DROP", false),
+        ("ACCEPT", "! -s 127.0.0.0/8 -d 127.0.0.0/8 -j DROP", true), ("DROP", "-p udp -m udp --dport 8472 -j ACCEPT", true),
+        ("DROP", "-s 203.0.113.12/32 -p udp -m udp --dport 8472 -j ACCEPT", false),
+        ("DROP", "-p udp -m set --match-set nodes src -j ACCEPT", false),
+    ])
+    func aRuleForSomeSourcesDoesNotApplyToAStranger(policy: String, rule: String, admits: Bool) {
+        let rules = "*filter\n:INPUT \(policy) [0:0]\n-A INPUT \(rule)\nCOMMIT\n"
+        #expect(PlainFirewall.admitsStrangers(toUDPPort: 8_472, on: "eth0", iptables: rules, nft: "") == admits)
+    }
+
     /// Oracle Cloud's images accept NTP's replies, which might be an overlay's packets.
     @Test(arguments: [("", "the overlay on"), ("-A INPUT -p udp -m udp --sport 123 -j ACCEPT\n", "the kubelet's port on")])
     func aRuleThatClosesTheDeviceIsNamedOnce(exception: String, traffic: String) {

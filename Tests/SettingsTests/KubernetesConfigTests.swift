@@ -27,6 +27,19 @@ import Testing
         #expect(problems(clientHead + "  kubernetes: {mark: 0}\n").count == 1)
     }
 
+    @Test func anInterfaceHasOneRole() throws {
+        let stated = try client(clientHead + "  kubernetes: {interfaces: {lan: [eth1, wg*], outside: [docker0]}}\n")
+        let roles = stated.kubernetes?.nodeNetwork.interfaceRoles.map { "\($0) \($1)" }.sorted()
+        #expect(roles == ["docker0 outside", "eth1 lan", "wg* lan"])
+        let twice = problems(clientHead + "  kubernetes: {interfaces: {lan: [eth1], pods: [eth1]}}\n")
+        #expect(twice.map { $0.contains("give it one role") } == [true])
+    }
+
+    @Test(arguments: ["lan: ['*']", "lan: [e*h]", "lan: [192.168.7.0/24]", "lan: [192.168.7.1]", "lan: eth1", "eth1: lan"])
+    func aMistakenInterfaceIsOneProblem(text: String) {
+        #expect(problems(clientHead + "  kubernetes: {interfaces: {\(text)}}\n").count == 1)
+    }
+
     @Test func anEgressAddressNeedsMutualTLSAndANamedClient() {
         let tls = "tls: {certificate: /c, key: /k, client_ca: /ca}"
         #expect(problems(serverHead + "  egress: {addr: \":1\", \(tls), client_names: [apiserver]}\n").isEmpty)

@@ -7,7 +7,7 @@ import TunnelWire
 
 @Suite struct NodeReportsTests {
     private static let (first, second, host): (NodeAddress, NodeAddress, NodeAddress) = (0xC613_0001, 0xC613_0002, 0x0A00_0001)
-    private let current = NodeAssignment(address: Self.first.ip, ranges: [], hosts: [Self.host.ip])
+    private let current = NodeAssignment(.worker(hostPorts: [:]), address: Self.first.ip, ranges: [], hosts: [Self.host.ip])
 
     @Test func theAddressChangesOnlyWhenNoServerConfirmsIt() {
         let (old, new) = (NodeNetworkInfo(address: Self.first), NodeNetworkInfo(address: Self.second))

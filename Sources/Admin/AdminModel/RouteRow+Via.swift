@@ -12,6 +12,8 @@ extension RouteRow {
         case filter
         /// The guard has dropped packets for this address, which would have left unencrypted.
         case `guard`
+        /// The row is about the machines behind an interface: they were refused, or an upgrade has left them admitted.
+        case interface
         /// The filter opens this port, because a pod listens there.
         case hostNetworkPod
         /// The servers relay between the two workers.
@@ -45,6 +47,7 @@ extension RouteRow.Via: LosslessStringConvertible {
         case .cni: "cni"
         case .filter: "filter"
         case .guard: "guard"
+        case .interface: "interface"
         case .hostNetworkPod: "host-network pod"
         case .servers: "servers"
         case .listener: "listener"
@@ -66,6 +69,7 @@ extension RouteRow.Via: LosslessStringConvertible {
         let candidates: [Self] = [
             .direct, .local, .tunnel, .cni, .filter, .hostNetworkPod, .servers, .listener, .client(last), .server(last),
             .service(last), .node(last), .ordinaryNode(last), .dial(last), .lan, .ownRoute, .gateway(last), .guard,
+            .interface,
         ]
         self = candidates.first { $0.description == text } ?? .unknown(text)
     }

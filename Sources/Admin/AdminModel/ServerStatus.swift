@@ -245,6 +245,8 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var limitingSysctls: [String]?
     /// How the kernel takes an overlay's packets from the node network's device; left out without one.
     package var offload: String?
+    /// The roles that the node network gives the machine's interfaces; left out without it.
+    package var interfaces: [InterfaceStatus]?
     /// Nil from a daemon of version 0.1.0.
     package var tls: TLSStatus?
     /// The version of the package from which it was started; left out if it is not installed.
@@ -252,7 +254,7 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl,
-            limitingSysctls, offload, tls, build
+            limitingSysctls, offload, interfaces, tls, build
     }
 
     package init(

@@ -160,3 +160,8 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
     /// `network/length`; parsing gives it back.
     package var description: String { "\(network)/\(length)" }
 }
+
+extension CIDR {
+    /// The range of RFC 6598. The customers of a carrier's NAT have their addresses there, and so do the machines of Tailscale.
+    package static let sharedAddresses = CIDR(around: IPAddress(ipv4: 0x6440_0000), length: 10)
+}

@@ -10,7 +10,8 @@ import TunnelWire
 
 extension ProcessStatus {
     package static func current(
-        since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?, tls: TLSProviderName, offload: String?
+        since startedAt: Timestamp, budget: MemoryBudget, handoff: IncomingHandoff?, tls: TLSProviderName, offload: String?,
+        interfaces: [InterfaceStatus]?
     ) -> ProcessStatus {
         var status = ProcessStatus(
             pid: getpid(), startedAt: startedAt, uptimeSeconds: Timestamp.now().seconds(since: startedAt),
@@ -20,6 +21,7 @@ extension ProcessStatus {
         let sysctls: [String] = SocketBuffer.limitingSysctls
         status.limitingSysctls = sysctls.isEmpty ? nil : sysctls
         status.offload = offload
+        status.interfaces = interfaces
         status.build = Version.build
         return status
     }

@@ -43,7 +43,8 @@ struct ClientAdmin: AdminSource {
             exposures: self.client.exposures.entries.map { ExposureStatus($0, servers: servers) },
             process: ProcessStatus.current(
                 since: self.client.startedAt, budget: self.client.budget, handoff: self.client.handoff,
-                tls: self.client.settings.withLock { $0.tlsProvider }, offload: self.client.nodeDevice?.offloadMode),
+                tls: self.client.settings.withLock { $0.tlsProvider }, offload: self.client.nodeDevice?.offloadMode,
+                interfaces: self.client.nodeDevice?.interfaces),
             sessions: SessionTotals(
                 linked: sessions.count(where: \.isAttached), waiting: sessions.count { !$0.isAttached },
                 resumes: self.client.totals.resumes, resumedBytes: self.client.totals.resumedBytes,

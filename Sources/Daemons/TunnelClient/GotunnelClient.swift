@@ -118,7 +118,7 @@ package final class GotunnelClient: Service {
         self.nodeDevice = loaded.settings.kubernetes.flatMap { node in
             guard node.nodeNetwork.isEnabled else { return nil }
             return NodeDevice(
-                node.nodeNetwork, intercept: node.intercept, side: .client(NodeInput.Links()),
+                node.nodeNetwork, intercept: node.intercept, podCIDRs: node.podCIDRs, role: .client,
                 isAfterHandoff: inherited?.handoff != nil,
                 stateDirectory: loaded.settings.stateDirectory,
                 logger: logger)
@@ -291,6 +291,7 @@ package final class GotunnelClient: Service {
         self.proof.withLock { $0 = proof }
         proof.applyToFronts()
         self.exposures.apply(settings.exposures)
+        self.nodeDevice?.set(interfaceRoles: settings.kubernetes?.nodeNetwork.interfaceRoles ?? [:])
         self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)
         LogSetup.setLevel(settings.log.level.loggerLevel)

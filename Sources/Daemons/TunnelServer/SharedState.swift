@@ -64,7 +64,7 @@ final class SharedState: Sendable {
         self.nodeDevice = settings.kubernetes.flatMap { kubernetes in
             guard kubernetes.nodeNetwork.isEnabled else { return nil }
             return NodeDevice(
-                kubernetes.nodeNetwork, intercept: kubernetes.intercept, side: .server, isAfterHandoff: inherited?.handoff != nil,
+                kubernetes.nodeNetwork, intercept: kubernetes.intercept, role: .server, isAfterHandoff: inherited?.handoff != nil,
                 stateDirectory: settings.stateDirectory, logger: logger)
         }
         self.proof = proof

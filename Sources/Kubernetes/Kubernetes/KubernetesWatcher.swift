@@ -117,6 +117,17 @@ package final class KubernetesWatcher: Sendable {
         return nil
     }
 
+    /// Returns whether an apiserver of this cluster answers at the address, with a certificate that is valid under the kubeconfig.
+    package func hasApiserver(at address: IPAddress, group: any EventLoopGroup) async -> Bool {
+        // The watches report a kubeconfig that cannot be read.
+        guard let config = try? Kubeconfig.load(path: self.path, files: self.files) else { return false }
+        let endpoints: [IPAddress] = self.withView(\.apiserverEndpoints)
+        let known: [HostPort] = self.withView { $0.apiserverAddresses(publicHosts: []) }
+        let port: Int = known.first { $0.address.map(endpoints.contains) ?? false }?.port ?? config.server.port
+        guard let target = HostPort(host: .address(address), port: port) else { return false }
+        return await APIClient.answers(config.moved(to: target), group: group)
+    }
+
     /// Returns whether the apiserver answers at another address than the one that has just failed, which later requests then use.
     private func followsMove(from failed: HostPort, _ group: any EventLoopGroup) async -> Bool {
         // The next request reports a kubeconfig that cannot be read.

@@ -19,11 +19,11 @@ package struct Interface: Sendable {
     package let kind: String
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?
-    /// The UDP port to which a VXLAN device sends.
-    package let vxlanPort: Int
+    /// The UDP port at which a VXLAN or Geneve device listens, and to which it sends.
+    package let tunnelPort: Int?
     /// The ID of the network namespace that has its peer or parent, if that is another.
     private let linkedNamespace: Int32?
-    private let isUp: Bool
+    package let isUp: Bool
     package let hasCarrier: Bool
     private let sysctls: [UInt8]
     /// False if the kernel has no IPv6, or the sysctl `disable_ipv6` is set.
@@ -74,8 +74,14 @@ package struct Interface: Sendable {
             == 0
         let data = NetlinkAttributes(kind[IFLA_INFO_DATA])
         let source = (data[IFLA_VXLAN_LOCAL] ?? data[IFLA_VXLAN_LOCAL6]).flatMap { IPAddress(packed: $0) }
-        self.vxlanPort = Int(data[IFLA_VXLAN_PORT]?.integer(UInt16.self).bigEndian ?? 0)
         self.kind = kind[IFLA_INFO_KIND]?.text ?? ""
+        let port: ArraySlice<UInt8>? =
+            switch self.kind {
+            case "vxlan": data[IFLA_VXLAN_PORT]
+            case "geneve": data[IFLA_GENEVE_PORT]
+            default: nil
+            }
+        self.tunnelPort = port.map { Int($0.integer(UInt16.self).bigEndian) }
         self.vxlanSource = self.kind == "vxlan" ? source : nil
     }
 

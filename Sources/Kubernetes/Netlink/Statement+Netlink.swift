@@ -16,13 +16,14 @@ extension Statement {
         case .otherInputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name), NFT_CMP_NEQ)]
         case .ownPacket: [.meta(NFT_META_IIF), .equals(.host(UInt32(0)))]
         case .outputBridge: [.meta(NFT_META_OIFKIND), .equals(Self.interfaceName("bridge"))]
+        case .sourceRouted(let name): [.interfaceToSource, .equals(Self.interfaceName(name))]
         case .nextHop(let set): Self.family(set.family).expressions + [.nextHop(set.family), .lookup(set)]
         case .sourceOutside(let set):
             Self.family(set.family).expressions
                 + [.address(set.family, isSource: true), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
-        case .fromInitiator: [.conntrack(NFT_CT_DIRECTION), .equals([0])]
+        case .fromResponder: [.conntrack(NFT_CT_DIRECTION), .equals([1])]
         case .confirmed: [.conntrack(NFT_CT_STATUS)] + Self.hasAny(of: .host(UInt32(0x8)))
         case .unanswered: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x8)))
         case .answeredAt(let set, let isReply):
@@ -58,6 +59,7 @@ extension Statement {
         case .countOriginalDestinationPort(let set): [.tuple(NFT_CT_PROTO_DST), .update(set)]
         case .countDestination(let set):
             Self.family(set.family).expressions + [.address(set.family, isSource: false), .update(set)]
+        case .countSource(let set): Self.family(set.family).expressions + [.address(set.family, isSource: true), .update(set)]
         case .learnOriginalDestination(let set): [.tuple(set.family.conntrackDestination), .update(set)]
         case .setConnectionMark(let mark): [.immediate(.host(mark)), .conntrack(NFT_CT_MARK, NFTA_CT_SREG)]
         case .tproxy(let family, let port):
@@ -158,6 +160,12 @@ extension NetlinkAttribute {
     fileprivate static func nextHop(_ family: AddressFamily) -> Self {
         .expression(
             "rt", .init(NFTA_RT_KEY, .network(family == .ipv4 ? NFT_RT_NEXTHOP4 : NFT_RT_NEXTHOP6)), .register(NFTA_RT_DREG))
+    }
+
+    fileprivate static var interfaceToSource: Self {
+        .expression(
+            "fib", .register(NFTA_FIB_DREG), .init(NFTA_FIB_RESULT, .network(NFT_FIB_RESULT_OIFNAME)),
+            .init(NFTA_FIB_FLAGS, .network(NFTA_FIB_F_SADDR)))
     }
 
     /// The statement also corrects the checksums of the IP header and of TCP or UDP.

@@ -31,12 +31,14 @@ package enum Statement: Equatable, Sendable {
     /// The name may end in `*`.
     case outputInterface(String)
     case outputBridge
+    /// The route back to the packet's source leaves by this interface. The name may end in `*`. It needs the module nft_fib_inet.
+    case sourceRouted(by: String)
     /// The route's gateway is in the set; without a gateway, the destination.
     case nextHop(in: Ruleset.NamedSet)
     /// The packet belongs to a connection that has had a reply, or is an ICMP error about one.
     case established
-    /// The packet travels from the initiator of its connection.
-    case fromInitiator
+    /// The packet travels to the initiator of its connection. One without a conntrack entry does not match.
+    case fromResponder
     /// An earlier packet of its connection has passed all hooks, so NAT is decided.
     case confirmed
     /// The packet's connection has had no reply yet.
@@ -74,6 +76,7 @@ package enum Statement: Equatable, Sendable {
     case countDestinationPort(in: Ruleset.NamedSet)
     case countOriginalDestinationPort(in: Ruleset.NamedSet)
     case countDestination(in: Ruleset.NamedSet)
+    case countSource(in: Ruleset.NamedSet)
     /// Adds the destination that the connection had before DNAT.
     case learnOriginalDestination(in: Ruleset.NamedSet)
     case setConnectionMark(UInt32)
@@ -108,7 +111,7 @@ package enum Statement: Equatable, Sendable {
         switch self {
         case .destination(let set), .source(let set), .nextHop(let set), .sourceOutside(let set), .answeredAt(let set, _),
             .countDestinationPort(let set), .countOriginalDestinationPort(let set), .countDestination(let set),
-            .learnOriginalDestination(let set), .translateDestination(let set):
+            .countSource(let set), .learnOriginalDestination(let set), .translateDestination(let set):
             set
         default: nil
         }

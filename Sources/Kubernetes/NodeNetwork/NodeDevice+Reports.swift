@@ -15,12 +15,15 @@ extension NodeDevice {
     package var isUpgrading: Bool { self.state.withLock { $0.isUpgrading } }
     package var carriesIPv6: Bool { self.applied?.ipv6 != nil }
 
-    package var lans: LANs {
-        self.applied.map { LANs($0.plan.facts.networks, interfaceNames: $0.plan.facts.interfaceNames) } ?? LANs()
-    }
+    package var learned: LearnedState { self.state.withLock { $0.learned } }
+    package var lans: LANs { self.applied?.plan.lans ?? LANs() }
 
-    /// Where host-network pods listen, if the cluster opens those ports.
-    package var podPorts: [Int] { Set(self.applied?.state.input.podPorts.map(\.number) ?? []).sorted() }
+    /// For `status`: the interfaces that have an address or a router; nil while the device is down.
+    package var interfaces: [InterfaceStatus]? {
+        self.applied?.plan.roles.entries.filter(\.isConnected).map {
+            InterfaceStatus(name: $0.name, role: $0.role.rawValue, reason: "\($0.reason)")
+        }
+    }
 
     /// For `status`; nil until the device is open.
     package var offloadMode: String? {
@@ -44,7 +47,12 @@ extension NodeDevice {
         self.applied?.forwarding.network.contains { $0.contains(address) } ?? false
     }
 
-    /// On a controller: whether that holds for every entry of `lan_hosts`.
+    /// On a controller: the other controllers' addresses that would count as in its network after `noteNeighbour`.
+    package func worthDialling(among controllers: [IPAddress]) -> [IPAddress] {
+        self.applied?.plan.worthDialling(among: controllers) ?? []
+    }
+
+    /// On a controller: whether `isInPrivateNetwork` holds for every entry of `lan_hosts`.
     package var reachesLANHosts: Bool { self.applied?.forwarding.reachesLANHosts ?? true }
 
     /// Whether an ordinary Node's packets go to a controller of its LAN, because no server is linked.
@@ -79,7 +87,8 @@ extension NodeDevice {
             [RouteRow("nodes", via: nil, state: isRefused ? .refused : .offline, reason: reason)]
         }
         return switch state.outcome {
-        case .success(let applied)?: applied.rows + state.drops.rows(applied.state) + state.refused.rows
+        case .success(let applied)?:
+            applied.rows + state.drops.rows(applied.state) + state.refused.rows + state.outside.rows(applied.plan)
         case .failure(let error)?: unavailable("\(error)", isRefused: true)
         case nil: unavailable(state.absence, isRefused: state.isRefused)
         }

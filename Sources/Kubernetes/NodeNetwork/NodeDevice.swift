@@ -24,14 +24,16 @@ package final class NodeDevice: Sendable {
 
     struct State {
         var assignment: NodeAssignment?
-        var side: NodeInput.Side
+        var learned: LearnedState
         var phase: Phase
-        var podRanges = OwnPodRanges()
+        var statedRoles: [InterfacePattern: InterfaceRole]
+        var links = NodeInput.Links()
         var fallback: NodeInput.Fallback = .onStandby
         var hasServerLink: Bool = true
         /// The addresses at which a server has answered since the last check that succeeded.
         var newLinks: Set<IPAddress> = []
-        var provenDefaultRoute: DefaultRouteEntry?
+        /// Whether this process has had a link that carries packets. By then, `links` has the servers' addresses.
+        var hasLinked: Bool = false
         /// Why there is no assignment.
         var absence = "no server has assigned an address yet"
         var isRefused = false
@@ -39,6 +41,7 @@ package final class NodeDevice: Sendable {
         var outcome: Result<NodeReconciler.Applied, KernelError>?
         var refused = RefusedPorts()
         var drops = GuardDrops()
+        var outside = OutsideRefusals()
         var hasFlushTimeout: Bool = false
         var consumers: [PacketDevice.Consumer] = []
         var onChange: @Sendable () -> Void = {}
@@ -54,7 +57,7 @@ package final class NodeDevice: Sendable {
 
     /// What the writer is to store.
     private final class Unsaved: Sendable {
-        let assignment = Mutex<NodeAssignment?>(nil)
+        let contents = Mutex<NodeAssignmentFile.Contents?>(nil)
     }
 
     /// The sessions resume within this time, and the kernel notices the new carrier.
@@ -64,9 +67,10 @@ package final class NodeDevice: Sendable {
     let state: Mutex<State>
     private let settings: NodeNetworkSettings
     private let intercept: InterceptSettings
+    private let statedPodCIDRs: [CIDR]
     private let file: NodeAssignmentFile
     private let unsaved: Unsaved
-    private let saved: Mutex<NodeAssignment?>
+    private let saved: Mutex<NodeAssignmentFile.Contents?>
     private let writer: StateWriter
     private let logger: Logger
     private let reconciler = Mutex(NodeReconciler())
@@ -74,24 +78,25 @@ package final class NodeDevice: Sendable {
     private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
     package init(
-        _ settings: NodeNetworkSettings, intercept: InterceptSettings, side: NodeInput.Side, isAfterHandoff: Bool,
-        stateDirectory: String, logger: Logger
+        _ settings: NodeNetworkSettings, intercept: InterceptSettings, podCIDRs: [CIDR] = [], role: Role,
+        isAfterHandoff: Bool, stateDirectory: String, logger: Logger
     ) {
         self.settings = settings
         self.intercept = intercept
+        self.statedPodCIDRs = podCIDRs
         self.logger = logger
         let file = NodeAssignmentFile(directory: stateDirectory)
         let unsaved = Unsaved()
         self.file = file
         self.unsaved = unsaved
         self.writer = StateWriter("the node network's addresses", logger: logger) {
-            if let assignment = unsaved.assignment.withLock({ $0 }) { try file.save(assignment) }
+            if let contents = unsaved.contents.withLock({ $0 }) { try file.save(contents) }
         }
-        let stored: NodeAssignment? = file.load()
+        let stored: NodeAssignmentFile.Contents? = file.load(as: role)
         self.state = Mutex(
             State(
-                assignment: stored, side: side, phase: isAfterHandoff ? .takingOver : .running,
-                provenDefaultRoute: stored?.provenDefaultRoute))
+                assignment: stored?.assignment, learned: stored?.learned ?? LearnedState(),
+                phase: isAfterHandoff ? .takingOver : .running, statedRoles: settings.interfaceRoles))
         self.saved = Mutex(stored)
     }
 
@@ -108,15 +113,37 @@ package final class NodeDevice: Sendable {
 
     // MARK: Input
 
-    package func set(_ assignment: NodeAssignment) { self.update(\.assignment, to: assignment) }
+    package func set(_ assignment: NodeAssignment) {
+        self.state.withLock { $0.learned.forgetNeighbours(between: $0.assignment, and: assignment) }
+        self.update(\.assignment, to: assignment)
+    }
 
-    package func set(_ links: NodeInput.Links) { self.update(\.side, to: .client(links)) }
+    package func set(_ links: NodeInput.Links) {
+        self.update(\.learned.callers, to: links.callers)
+        self.update(\.links, to: links)
+    }
 
-    package func set(_ podRanges: OwnPodRanges) { self.update(\.podRanges, to: podRanges) }
+    package func set(podCIDRs: some Sequence<CIDR>) { self.update(\.learned.podCIDRs, to: podCIDRs.sorted(by: CIDR.precedes)) }
+
+    package func set(gateway: String?) { self.update(\.learned.gateway, to: gateway) }
+
+    /// Call after a reload.
+    package func set(interfaceRoles: [InterfacePattern: InterfaceRole]) { self.update(\.statedRoles, to: interfaceRoles) }
+
+    /// Call when the cluster's apiserver has answered at another controller's InternalIP.
+    package func noteNeighbour(_ address: IPAddress) {
+        self.state.withLock { state in
+            state.learned.neighbours = Set(state.learned.neighbours + [address]).sorted { $0.description < $1.description }
+        }
+        self.checksDue.continuation.yield()
+    }
+
+    /// Call when a server carries this client's packets.
+    package func noteCarrier() { self.update(\.hasLinked, to: true) }
 
     /// Without a server, an ordinary Node reaches the workers through a controller of its LAN, as it does without its client.
     package func set(hasServerLink: Bool, directPeers: some Sequence<NodeAddress>) {
-        let usesLAN: Bool = !hasServerLink && (self.assignment?.isHost ?? false)
+        let usesLAN: Bool = !hasServerLink && (self.assignment?.isOrdinaryNode ?? false)
         self.update(\.hasServerLink, to: hasServerLink)
         self.update(\.fallback, to: usesLAN ? .inUse(except: directPeers.sorted()) : .onStandby)
     }
@@ -200,12 +227,11 @@ package final class NodeDevice: Sendable {
 
     private func reconcile() async {
         let before: State = self.state.withLock { $0 }
-        guard var assignment = before.assignment, before.phase != .released else { return }
-        assignment.provenDefaultRoute = before.provenDefaultRoute
-        if case .client(let links) = before.side { assignment.callers = links.callers }
+        guard let assignment = before.assignment, before.phase != .released else { return }
         let input = NodeInput(
-            assignment: assignment, side: before.side, intercept: self.intercept, ownPorts: self.settings.allowedPorts,
-            podRanges: before.podRanges, fallback: before.isUpgrading ? .suspended : before.fallback)
+            assignment: assignment, learned: before.learned, links: before.links, intercept: self.intercept,
+            ownPorts: self.settings.allowedPorts, statedPodCIDRs: self.statedPodCIDRs, statedRoles: before.statedRoles,
+            fallback: before.isUpgrading ? .suspended : before.fallback)
         // `runIfActive` throws only when the task is cancelled.
         guard let result = try? await NIOThreadPool.singleton.runIfActive({ self.enforce(input) }) else { return }
         var outcome: Result<NodeReconciler.Applied, KernelError> = result.outcome
@@ -213,7 +239,7 @@ package final class NodeDevice: Sendable {
             outcome = .failure(failure)
         }
         self.state.withLock { if $0.phase != .released { $0.outcome = outcome } }
-        if case .success(let applied) = outcome { self.learnDefaultRoute(from: before.newLinks, applied.plan) }
+        if case .success(let applied) = outcome { self.learn(from: applied.plan, before) }
         let after: State = self.state.withLock { $0 }
         let isNews: Bool =
             after.problem != before.problem || after.applied?.plan.assignment.address != before.applied?.plan.assignment.address
@@ -225,9 +251,13 @@ package final class NodeDevice: Sendable {
         if isNews || after.applied.map(Summary.init) != before.applied.map(Summary.init) { after.onChange() }
     }
 
-    private func learnDefaultRoute(from links: Set<IPAddress>, _ plan: NodePlan) {
-        self.state.withLock { $0.newLinks.subtract(links) }
-        if let route = plan.defaultRoute(provenBy: links) { self.update(\.provenDefaultRoute, to: route) }
+    /// - Parameter before: the state from which the plan was made.
+    private func learn(from plan: NodePlan, _ before: State) {
+        self.state.withLock { $0.newLinks.subtract(before.newLinks) }
+        if let route = plan.defaultRoute(provenBy: before.newLinks) { self.update(\.learned.provenDefaultRoute, to: route) }
+        self.update(\.learned.podPorts, to: plan.input.learned.podPorts)
+        // Until then each check looks again: at boot, an interface may not have its router yet.
+        if before.hasLinked { self.update(\.learned.inheritedLANs, to: plan.input.learned.inheritedLANs) }
     }
 
     /// What the daemons derive from a state.
@@ -235,7 +265,8 @@ package final class NodeDevice: Sendable {
         let addresses: Set<HostNetworks.Address>
         let gateways: Set<IPAddress>
         let rivalForLinkMark: UInt32?
-        let podPorts: [TransportPort]
+        let lans: LANs
+        let podPorts: [Int]
         let isUpgrading: Bool
         let forwarding: NodeReconciler.Forwarding
         let carriesIPv6: Bool
@@ -244,7 +275,8 @@ package final class NodeDevice: Sendable {
             self.addresses = applied.plan.facts.addresses
             self.gateways = applied.plan.facts.networks.gateways
             self.rivalForLinkMark = applied.plan.facts.otherRules.rivalForLinkMark
-            self.podPorts = applied.state.input.podPorts
+            self.lans = applied.plan.lans
+            self.podPorts = applied.state.input.learned.podPorts
             self.isUpgrading = applied.state.input.fallback == .suspended
             self.forwarding = applied.forwarding
             self.carriesIPv6 = applied.ipv6 != nil
@@ -253,18 +285,24 @@ package final class NodeDevice: Sendable {
 
     /// Blocks.
     private func enforce(_ input: NodeInput) -> (outcome: Result<NodeReconciler.Applied, KernelError>, opened: DeviceWriter?) {
-        self.save(input.assignment)
+        self.save(.init(assignment: input.assignment, learned: input.learned))
         let hasLink: Bool = self.state.withLock { $0.hasServerLink }
         var opened: DeviceWriter?
         // The counters are only statistics. A missing table is restored next.
         if let counts = try? NodeKernel.refusedPorts() { self.state.withLock { $0.refused.update(counts) } }
         if let counts = try? NodeKernel.guardDrops() { self.state.withLock { $0.drops.update(counts, now: .now) } }
+        if let counts = try? NodeKernel.outsideRefusals() {
+            self.state.withLock { _ = $0.outside.recent.update(counts, now: .now) }
+        }
         if let device = try? Interface.named(NodeNetworkSettings.interface) { self.packets.set(queueDrops: device.sendDrops) }
         let outcome: Result<NodeReconciler.Applied, KernelError> = self.reconciler.withLock { reconciler in
             let replacements: Int = reconciler.kernel.replacements
             let outcome = Result { () throws(KernelError) in try reconciler.enforce(input, hasLink: hasLink, opened: &opened) }
             if reconciler.kernel.replacements != replacements, let counts = try? NodeKernel.guardDrops() {
-                self.state.withLock { $0.drops.restart(from: counts) }
+                self.state.withLock {
+                    $0.drops.restart(from: counts)
+                    $0.outside.recent.restart(from: [:])
+                }
             }
             return outcome
         }
@@ -296,15 +334,15 @@ package final class NodeDevice: Sendable {
     }
 
     /// A full disk must not keep the node off the network. The next check tries again.
-    private func save(_ assignment: NodeAssignment) {
-        guard self.saved.withLock({ $0 != assignment }) else { return }
+    private func save(_ contents: NodeAssignmentFile.Contents) {
+        guard self.saved.withLock({ $0 != contents }) else { return }
         // Only the first write is waited for: the file says that there is a device to remove, so it has to precede that.
         if self.file.exists {
-            self.unsaved.assignment.withLock { $0 = assignment }
+            self.unsaved.contents.withLock { $0 = contents }
             self.writer.schedule()
-        } else if (try? self.file.save(assignment)) == nil {
+        } else if (try? self.file.save(contents)) == nil {
             return
         }
-        self.saved.withLock { $0 = assignment }
+        self.saved.withLock { $0 = contents }
     }
 }

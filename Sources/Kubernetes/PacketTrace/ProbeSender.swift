@@ -20,10 +20,6 @@ package struct ProbeSender: Sendable {
     /// The values of <linux/tcp.h>: `TCP_REPAIR_OFF_NO_WP` and `TCP_SEND_QUEUE`.
     private static let repairOff: UInt32 = .max
     private static let sendQueue: UInt32 = 2
-    /// How the names of the CNIs' devices begin. Another VXLAN or WireGuard device may lead to the owner's own network.
-    private static let clusterDevices: [String] = [
-        NodeNetworkSettings.interface, "flannel", "vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "tunl0", "cilium_host",
-    ]
 
     package init(timeout: Duration) { self.timeout = timeout }
 
@@ -35,7 +31,8 @@ package struct ProbeSender: Sendable {
         guard probe.kind == .tcp, let address = IPAddress(probe.address), let route = try? Route.lookUp(address, flow),
             let interface = try? Interface.all().first(where: { $0.index == route.interface })
         else { return false }
-        return Self.clusterDevices.contains(where: interface.name.hasPrefix)
+        // Another VXLAN or WireGuard device may lead to the owner's own network.
+        return interface.name == NodeNetworkSettings.interface || KnownInterface.named(interface.name)?.purpose == .overlay
     }
 
     package func send(_ probe: Probe) async -> Probe.Outcome {

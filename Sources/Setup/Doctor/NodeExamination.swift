@@ -56,6 +56,11 @@ struct NodeExamination: Sendable {
             let offline: [String] = self.daemon.server?.workers?.offlineNames ?? []
             facts.routes.removeAll { $0.client.map(offline.contains) ?? false }
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role) + findings
+            findings += EntryDiagnosis.roles(self.daemon.status?.process.interfaces ?? [])
+            if isUp, self.isRoot, self.daemon.role == .server {
+                findings += EntryDiagnosis.findings(
+                    await OverlayPortProbe.openPorts(self.daemon.status?.process.interfaces ?? []))
+            }
             if isUp { findings += await self.reachFindings(facts, nodes: nodes, cluster: cluster) }
         }
         if let cluster {

@@ -107,6 +107,30 @@ extension NodeNetworkSettings {
         self.init()
         self.isEnabled = section.value("node_network", .boolean) ?? false
         self.allowedPorts = section.list("allow_ports", .portRange)?.map(\.value) ?? []
+        self.interfaceRoles = section.section("interfaces").map(Self.interfaceRoles) ?? [:]
+    }
+
+    private static func interfaceRoles(_ section: Section) -> [InterfacePattern: InterfaceRole] {
+        var all: [Found<InterfacePattern>] = []
+        var roles: [InterfacePattern: InterfaceRole] = [:]
+        for role in InterfaceRole.allCases {
+            // Each entry costs a few nftables rules.
+            let listed: [Found<InterfacePattern>] = section.list(role.rawValue, .interfacePattern, most: 64) ?? []
+            for pattern in listed { roles[pattern.value] = role }
+            all += listed
+        }
+        section.report.duplicates(all.sorted { $0.line < $1.line }, what: "the interface", hint: "give it one role", same: ==)
+        section.finish()
+        return roles
+    }
+}
+
+extension Rule where Value == InterfacePattern {
+    /// Linux would allow the name `192.168.1.5`, but whoever writes that means an address.
+    fileprivate static let interfacePattern = Rule("the name of an interface, which may end in *", example: "eth1") { text in
+        let pattern = InterfacePattern(text)
+        let isName: Bool = pattern.stem.utf8.allSatisfy { (0x21...0x7E).contains($0) && !"/:*,\"\\".utf8.contains($0) }
+        return isName && (1...15).contains(pattern.stem.utf8.count) && IPAddress(text) == nil ? pattern : nil
     }
 }
 

@@ -23,6 +23,7 @@ extension ClientSettings: KeyedSettings {
             Key("exposures", \.exposures, .live, or: "local_ports", "remote_port"),
             Key("addresses", \.addresses, .live, or: "mirror_addresses"),
             Key("routes", \.routes, .live, or: "mirror_allow"),
+            Key("kubernetes.interfaces", in: \.kubernetes, \.nodeNetwork.interfaceRoles, .live),
             Key("kubernetes", \.kubernetes, .restart),
             Key("heartbeat_interval", \.heartbeatInterval, .restart),
             Key("heartbeat_timeout", \.heartbeatTimeout, .restart),

@@ -31,6 +31,7 @@ extension ServerSettings: KeyedSettings {
             Key("exposures.bind", \.exposures.bind, .restart),
             Key("exposures.allow_bind", \.exposures.allowBind, .live),
             Key("exposures.ports", \.exposures.ports, .live),
+            Key("kubernetes.interfaces", in: \.kubernetes, \.nodeNetwork.interfaceRoles, .live),
             Key("kubernetes", \.kubernetes, .restart),
             Key("egress.direct", in: \.egress, \.direct, .live),
             Key("egress", \.egress, .restart),

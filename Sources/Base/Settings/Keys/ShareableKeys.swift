@@ -24,6 +24,7 @@ enum ShareableKeys {
         kubernetes.intercept_port kubernetes.mark kubernetes.route_table kubernetes.intercept_apiserver kubernetes.direct_links
         kubernetes.prefer_networks kubernetes.avoid_networks kubernetes.kubelet kubernetes.pod_cidrs kubernetes.pod_ports
         kubernetes.distribution kubernetes.lan_hosts.address kubernetes.lan_hosts.ports
+        kubernetes.interfaces.pods kubernetes.interfaces.containers kubernetes.interfaces.lan kubernetes.interfaces.outside
         egress.socket egress.allow_uids egress.addr egress.client_names egress.direct
         server_addr server_addrs passive listen links server_name source_address interface addresses routes mirror_addresses
         remote_doctor

@@ -21,6 +21,8 @@ package struct NodeNetworkSettings: Sendable, Equatable {
     package var isEnabled = false
     /// The TCP and UDP ports that workers may reach, besides the usual ones.
     package var allowedPorts: [PortRange] = []
+    /// `interfaces`: the roles that the operator has stated.
+    package var interfaceRoles: [InterfacePattern: InterfaceRole] = [:]
 
     package static let interface = "gotunnel0"
     /// Part of the range for benchmarks (RFC 2544): neither private nor the shared range of carriers and Tailscale.

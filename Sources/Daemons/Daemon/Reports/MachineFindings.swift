@@ -15,9 +15,10 @@ package enum MachineFindings {
         findings += SocketBuffer.limitingSysctls.map {
             .init($0, "has limited a link's throughput in the last hour; raise its maximum to 67108864")
         }
+        // A stranger who knocks must not be able to mark a machine as unhealthy.
+        let own: [RouteRow] = routes.filter { $0.state != .offline && !($0.via == .interface && $0.state == .refused) }
         // Last, because a port scan makes any number of them.
-        return findings
-            + routes.compactMap { row in row.state == .offline ? nil : row.reason.map { .init(row.destination, $0) } }
+        return findings + own.compactMap { row in row.reason.map { .init(row.destination, $0) } }
     }
 }
 

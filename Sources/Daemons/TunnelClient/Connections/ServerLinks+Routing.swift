@@ -65,11 +65,11 @@ extension ServerLinks {
 
     /// Merges the reports of all servers: one whose apiserver is down knows less than the others.
     func nodeInfoChanged() {
-        guard let node = self.settings.kubernetes, !self.isStopped else { return }
+        guard self.settings.kubernetes != nil, !self.isStopped else { return }
         let infos = self.table.values.compactMap(\.nodeInfo)
         let apiserver = Set(infos.flatMap(\.apiserver).compactMap { HostPort($0) }).sorted { $0.description < $1.description }
         let podCIDRs = Set(infos.flatMap(\.podCIDRs).compactMap { CIDR($0) })
-        if !infos.isEmpty { self.packets?.device.set(OwnPodRanges(podCIDRs: Array(podCIDRs), stated: node.podCIDRs)) }
+        if !infos.isEmpty { self.packets?.device.set(podCIDRs: podCIDRs) }
         if !infos.isEmpty { self.pin(infos.flatMap(\.pinned).compactMap { HostPort($0) }) }
         self.delegate?.nodeChanged(infos.isEmpty ? nil : (apiserver, Array(podCIDRs)), links: self.dialledAddresses)
     }

@@ -22,12 +22,8 @@ final class ClientPackets {
         self.fallbackDelay = FallbackDelay(now: environment.now)
         self.workerSwitch = WorkerSwitch(device: device.packets)
         if let assignment = device.assignment { self.adopt(assignment) }
-        self.workerSwitch.gateways.choice = GatewayChoice(current: device.assignment?.gateway)
-        self.workerSwitch.gateways.onChange = { server in
-            guard var assignment = device.assignment else { return }
-            assignment.gateway = server
-            device.set(assignment)
-        }
+        self.workerSwitch.gateways.choice = GatewayChoice(current: device.learned.gateway)
+        self.workerSwitch.gateways.onChange = { device.set(gateway: $0) }
     }
 
     private func adopt(_ assignment: NodeAssignment) {
@@ -89,6 +85,7 @@ final class ClientPackets {
     func linksChanged() {
         self.noteCarriers()
         var hasServerLink: Bool = self.carriers.contains(where: \.isAttached)
+        if hasServerLink { self.device.noteCarrier() }
         if !hasServerLink, self.environment.now < self.fallbackDelay.end {
             hasServerLink = true
             self.environment.timers.set(self.resumeTimer, at: self.fallbackDelay.end) { [weak self] in self?.linksChanged() }

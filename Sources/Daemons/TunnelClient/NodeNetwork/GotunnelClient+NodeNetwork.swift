@@ -31,7 +31,7 @@ extension GotunnelClient {
             }
             // After a live upgrade, the sessions may have resumed already.
             worker.links.linkEnds.forEach(device.noteLink)
-            worker.links.earlierCallers = device.assignment?.callers ?? []
+            worker.links.earlierCallers = device.learned.callers
             worker.links.expireEarlierCallers()
             worker.links.exemptLinks(also: learned)
             packets.update(worker.links.connections)

@@ -19,14 +19,18 @@ enum NodeReports {
         // A server whose apiserver is down knows only the other servers.
         let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.hosts.compactMap(\.node) ?? []
         let hosts = Set(agreeing.flatMap(\.hosts) + remembered).sorted().map(\.ip).filter(\.isRoutable)
-        var assignment = NodeAssignment(
-            address: address.ip, ranges: Self.ranges(agreeing.flatMap(\.ranges)), hosts: hosts)
+        let ranges: [CIDR] = Self.ranges(agreeing.flatMap(\.ranges))
+        let linked: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
+        let kind: NodeAssignment.Kind =
+            hosts.contains(address.ip)
+            ? .ordinaryNode(fallbacks: linked.filter { host in !ranges.contains { $0.contains(host) } })
+            : .worker(hostPorts: Self.ports(of: hosts, agreeing, earlier: current))
+        var assignment = NodeAssignment(kind, address: address.ip, ranges: ranges, hosts: hosts)
         let details = agreeing.compactMap(\.details)
         // While a change of the settings spreads, the servers differ.
         assignment.clusterPorts = Set(details.flatMap(\.clusterPorts)).map { PortRange($0) }.sorted {
             ($0.first, $0.last) < ($1.first, $1.last)
         }
-        assignment.hostPorts = Self.ports(of: hosts, agreeing, earlier: current)
         assignment.opensPodPorts = details.contains(where: \.opensPodPorts)
         let used: [CIDR] = Self.ranges(details.flatMap(\.usedRanges)).filter { part in
             assignment.ranges.contains { $0.contains(part) }
@@ -36,8 +40,7 @@ enum NodeReports {
         assignment.podRanges = Self.ranges(details.flatMap(\.podRanges))
         assignment.lanHosts = Array(
             details.flatMap(\.lanHosts).compactMap(Self.lanHost).withoutDuplicates().prefix(LANHost.limit))
-        assignment.gateway = current?.gateway
-        let controllers = Set(agreeing.flatMap(\.own).map(\.ip) + (current?.controllers ?? []))
+        let controllers = Set(linked + (current?.controllers ?? []))
         assignment.controllers = hosts.filter(controllers.contains)
         assignment.announced = Self.announced(by: agreeing, assignment) ?? current?.announced ?? [:]
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
@@ -46,10 +49,6 @@ enum NodeReports {
         if !knowsPods { assignment.ipv6Hosts = current?.ipv6Hosts ?? [:] }
         for (host, address) in details.reversed().flatMap(\.ipv6Hosts) where address.worker == nil && address.ip.isRoutable {
             assignment.ipv6Hosts[host.ip] = address.ip
-        }
-        if assignment.isHost {
-            let linked: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
-            assignment.fallbacks = linked.filter { host in !assignment.ranges.contains { $0.contains(host) } }
         }
         return assignment
     }

@@ -43,7 +43,7 @@ struct ServerAdmin: AdminSource {
                 process: ProcessStatus.current(
                     since: self.server.startedAt, budget: self.shared.budget,
                     handoff: self.shared.inherited?.handoff, tls: self.shared.settings.current.tlsProvider,
-                    offload: self.shared.nodeDevice?.offloadMode),
+                    offload: self.shared.nodeDevice?.offloadMode, interfaces: self.shared.nodeDevice?.interfaces),
                 sessions: sessions)
         let settings = self.shared.clusterSettings.current
         status.settingsRevision = settings.revision == 0 ? nil : settings.revision

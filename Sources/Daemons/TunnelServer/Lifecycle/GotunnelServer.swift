@@ -126,7 +126,7 @@ package final class GotunnelServer: Service {
         self.reloader = Reloader(
             path: path, configEnvironment: configEnvironment, settings: shared.settings, budget: shared.budget,
             access: self.access, turns: turns, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer,
-            logger: shared.logger)
+            nodeDevice: shared.nodeDevice, logger: shared.logger)
         self.fleet = FleetMonitor(
             settings: shared.settings, rules: shared.rules, directory: shared.directory, routing: shared.routing,
             logger: shared.logger,
@@ -167,7 +167,8 @@ package final class GotunnelServer: Service {
         ServerNodeNetwork(
             settings: self.shared.settings, clusterSettings: self.shared.clusterSettings, directory: self.shared.directory,
             routing: self.shared.routing, nodeDevice: self.shared.nodeDevice, logger: self.shared.logger,
-            store: self.shared.enrolment, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer)
+            store: self.shared.enrolment, loops: self.loops, writer: self.enrolment.writer, announcer: self.announcer,
+            group: self.group)
     }
 
     /// Serves until a graceful shutdown begins, then drains and stops.

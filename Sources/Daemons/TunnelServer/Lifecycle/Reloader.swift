@@ -5,6 +5,7 @@ import Foundation
 import Identity
 import Logging
 import NIOCore
+import NodeNetwork
 import Observability
 import Settings
 import Support
@@ -25,12 +26,14 @@ final class Reloader: Sendable {
     private let egress: EgressListeners
     private let cluster: ServerCluster
     private let announcer: Announcer
+    private let nodeDevice: NodeDevice?
     private let turns: SerialQueue
 
     init(
         path: String, configEnvironment: ConfigEnvironment, settings: Live<ServerSettings>, budget: MemoryBudget,
         access: AccessEnforcer, turns: SerialQueue,
-        links: LinkServer, egress: EgressListeners, cluster: ServerCluster, announcer: Announcer, logger: Logger
+        links: LinkServer, egress: EgressListeners, cluster: ServerCluster, announcer: Announcer, nodeDevice: NodeDevice?,
+        logger: Logger
     ) {
         self.certificates = CertificateWatch(access.credentials.current.expiries, logger: logger)
         self.path = path
@@ -43,6 +46,7 @@ final class Reloader: Sendable {
         self.egress = egress
         self.cluster = cluster
         self.announcer = announcer
+        self.nodeDevice = nodeDevice
         self.turns = turns
     }
 
@@ -65,6 +69,7 @@ final class Reloader: Sendable {
         let ended = await self.access.use(settings, credentials)
         self.links.setHandshakeLimit(settings.limits.handshakes)
         self.budget.setLimit(settings.limits.memoryBudget)
+        self.nodeDevice?.set(interfaceRoles: settings.kubernetes?.nodeNetwork.interfaceRoles ?? [:])
         LogSetup.setLevel(settings.log.level.loggerLevel)
         self.certificates.replace(credentials.expiries)
         if self.cluster.use(etcd, settings) { change.addContents(of: ["server.cluster.etcd"]) }

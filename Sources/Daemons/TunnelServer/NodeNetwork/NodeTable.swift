@@ -34,7 +34,6 @@ struct NodeTable: Sendable {
         var neighbours: Set<IPAddress> = []
         /// The Nodes that are known to lie outside that network.
         var distantNodes: Set<IPAddress> = []
-        var dialsPeersPrivately: Bool = false
         var reachesLANHosts: Bool = true
         /// During a live upgrade of this server, its sessions are yet to be resumed, and the LAN does not stand in for them.
         var isUpgrading: Bool = false
@@ -52,7 +51,7 @@ struct NodeTable: Sendable {
         var apiserverPorts: [PortRange] = []
         var lanHosts: [LANHost] = []
         var opensPodPorts: Bool = false
-        /// Where this machine's host-network pods listen.
+        /// Where this machine's host-network pods listen, or did so lately.
         var podPorts: [Int] = []
         var clusterCIDRs: [CIDR] = []
         /// This speaks for the Nodes that `nodes` leaves out.
@@ -144,27 +143,34 @@ struct NodeTable: Sendable {
         let neighbours: Set<IPAddress> = input.neighbours.union(input.ordinary.values).subtracting(input.distantNodes)
         if !input.isUpgrading { self.neighbours = Set(neighbours.compactMap(\.node)) }
         self.distantNodes = Set(input.distantNodes.compactMap(\.node))
-        self.assignment = input.addresses[.server(input.name)].map {
-            NodeAssignment(address: $0.address, ranges: ranges, hosts: hosts.map(\.ip))
-        }
-        self.assignment?.internalIP = input.internalIP
-        self.assignment?.controllers = servers.map(\.ip).filter { !input.range.contains($0) }
-        self.assignment?.announced = announced
-        self.assignment?.dialsPeersPrivately = input.dialsPeersPrivately
-        self.assignment?.aliases = self.info.own.map(\.ip).filter {
-            $0 != input.internalIP && input.apiservers.contains($0)
-        }
-        self.assignment?.usedRanges = [input.usedRange] + ranges.filter { $0 != input.range }
-        self.assignment?.clusterPorts = input.clusterPorts + input.apiserverPorts
-        self.assignment?.lanHosts = input.lanHosts
         self.lanHosts = Self.onWire(input.lanHosts.flatMap { $0.range.subtracting([input.range]) })
-        self.assignment?.opensPodPorts = input.opensPodPorts
-        self.assignment?.isDualStack = input.hasIPv6
-        self.assignment?.ipv6Hosts = Dictionary(uniqueKeysWithValues: ipv6Hosts.map { ($0.ip, $1.ip) })
-        self.hasOwnIPv6 = self.assignment?.ipv6 != nil
+        guard let own = input.addresses[.server(input.name)] else { return }
+        var assignment = NodeAssignment(
+            .controller(self.controller(input, servers: servers)), address: own.address, ranges: ranges, hosts: hosts.map(\.ip))
+        assignment.controllers = servers.map(\.ip).filter { !input.range.contains($0) }
+        assignment.announced = announced
+        assignment.usedRanges = [input.usedRange] + ranges.filter { $0 != input.range }
+        assignment.clusterPorts = input.clusterPorts + input.apiserverPorts
+        assignment.lanHosts = input.lanHosts
+        assignment.opensPodPorts = input.opensPodPorts
+        assignment.isDualStack = input.hasIPv6
+        assignment.ipv6Hosts = Dictionary(uniqueKeysWithValues: ipv6Hosts.map { ($0.ip, $1.ip) })
+        self.assignment = assignment
+        self.hasOwnIPv6 = assignment.ipv6 != nil
+    }
+
+    /// - Parameter servers: the addresses of all servers, this one's too.
+    private func controller(_ input: Input, servers: [NodeAddress]) -> NodeAssignment.Controller {
         // In a ring, so that a packet finds the server that is left if two are down.
         let peers = input.peers.sorted { ($0.key < input.name ? 1 : 0, $0.key) < ($1.key < input.name ? 1 : 0, $1.key) }
-        self.assignment?.fallbacks = peers.compactMap(\.value)
+        let internalIPs: [IPAddress] = peers.compactMap(\.value)
+        let aliases: [IPAddress] = servers.map(\.ip).filter {
+            input.apiservers.contains($0) && $0 != input.internalIP && !internalIPs.contains($0)
+        }
+        let own: [IPAddress] = self.info.own.map(\.ip)
+        return NodeAssignment.Controller(
+            internalIP: input.internalIP, fallbacks: internalIPs, aliases: aliases.filter(own.contains),
+            peerAliases: aliases.filter { !own.contains($0) })
     }
 
     /// For addresses within the range, which change nothing else. Nil takes a worker's address away.

@@ -80,7 +80,8 @@ extension ServerNodeNetwork {
             self.directory.otherServers.filter { $0.member.state == .alive && ($0.record?.nodeHost ?? 0) != 0 }.map(\.member.name)
         )
         let voters: [ServerName] = self.directory.leadership?.voters.voters.map(\.name) ?? []
-        guard table.assignment?.internalIP != nil, !voters.isEmpty, carrying.union([self.directory.name]).isSuperset(of: voters)
+        guard table.assignment?.controller?.internalIP != nil, !voters.isEmpty,
+            carrying.union([self.directory.name]).isSuperset(of: voters)
         else { return [] }
         let controllers: [Node] = self.routing.watcher?.withView { $0.nodes.objects.values.filter(\.isControlPlane) } ?? []
         return controllers.sorted { $0.name < $1.name }.compactMap { node in

@@ -35,6 +35,7 @@ struct ServerNodeNetwork: Sendable {
     let loops: PerLoop<ServerLoop>
     let writer: RecordWriter
     let announcer: Announcer
+    let group: any EventLoopGroup
 
     /// How soon a request that failed, for example without a leader, is repeated.
     private static let retryInterval = Duration.seconds(1)
@@ -42,7 +43,7 @@ struct ServerNodeNetwork: Sendable {
     /// After a live upgrade, the other servers must not take this one for stopped, or they would send its packets over the LAN.
     func announceStoredAddress() {
         guard let device = self.nodeDevice, device.isUpgrading, let assignment = device.assignment else { return }
-        self.announcer.publish(nodeHost: assignment.internalIP?.node ?? 0, carriesIPv6: assignment.ipv6 != nil)
+        self.announcer.publish(nodeHost: assignment.controller?.internalIP?.node ?? 0, carriesIPv6: assignment.ipv6 != nil)
     }
 
     /// Returns once the device has its stored address. The task runs until it is cancelled.
@@ -71,6 +72,11 @@ struct ServerNodeNetwork: Sendable {
         let keeper = await device.start(consumers: consumers) { nodes.changes.continuation.yield() }
         nodes.changes.continuation.yield()
         let introductions = Task { await self.introduce(by: nodes.introducer) }
+        let neighbours = Task {
+            if let watcher = self.routing.watcher {
+                await NeighbourDialer(device: device, watcher: watcher, group: self.group).run()
+            }
+        }
         // A task of its own, because an assignment waits for the disks of a quorum, and the other workers' routes must not.
         let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let obstacles = Live<Obstacles>([:])
@@ -91,7 +97,7 @@ struct ServerNodeNetwork: Sendable {
         }
         return Task { [changes] in
             var changes: NodeTableChanges = changes
-            defer { for task in [keeper, introductions, assignments] { task.cancel() } }
+            defer { for task in [keeper, introductions, neighbours, assignments] { task.cancel() } }
             for await _ in nodes.changes.stream {
                 self.refresh(nodes, device, &changes, range: range, obstacles: obstacles.current)
                 requests.continuation.yield()
@@ -219,25 +225,14 @@ struct ServerNodeNetwork: Sendable {
     ) {
         let input = self.tableInput(range: range, earlier: device.assignment)
         let change: NodeTableChanges.Change = changes.next(input, self.store.records)
-        if case .table(let table) = change, var assignment = table.assignment, range.contains(assignment.address) {
-            // A new process knows neither the Nodes nor its peers at first, and may not live to learn them.
-            if let earlier = device.assignment {
-                if input.nodes == nil {
-                    assignment.hosts = Set(assignment.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 }
-                }
-                let absent: [IPAddress] = input.absentControllers(
-                    of: Set(self.directory.knownPeers.servers.keys), earlier: earlier.controllers)
-                assignment.controllers = assignment.hosts.filter(Set(assignment.controllers + absent).contains)
-                // A stopped neighbour may be back by the time it is needed.
-                assignment.fallbacks = (assignment.fallbacks + earlier.fallbacks.filter(assignment.hosts.contains))
-                    .withoutDuplicates()
-            }
-            device.set(assignment)
+        if case .table(let table) = change, let assignment = table.assignment, range.contains(assignment.address) {
+            let known = Set(self.directory.knownPeers.servers.keys)
+            device.set(device.assignment.map { assignment.remembering($0, input, knownServers: known) } ?? assignment)
         }
         if let address = input.internalIP,
             let node = input.nodes?.first(where: { $0.internalIPv4 == address && input.isHost($0) })
         {
-            device.set(OwnPodRanges(podCIDRs: node.podCIDRs))
+            device.set(podCIDRs: node.podCIDRs)
         }
         let failure: String? = device.failure.map { "on \(input.name): \($0)" }
         nodes.apply(change)
@@ -267,12 +262,6 @@ struct ServerNodeNetwork: Sendable {
             input.reachesLANHosts = device.reachesLANHosts
             input.isUpgrading = device.isUpgrading
         }
-        // The known peers include those that are stopped.
-        let peerAddresses: [PeerAddress] =
-            self.directory.knownPeers.peerAddresses + self.directory.otherServers.flatMap(\.member.addresses)
-        input.dialsPeersPrivately = peerAddresses.allSatisfy { peer in
-            IPAddress(peer.host).map { $0.isPrivate || $0.isUniqueLocal } ?? false
-        }
         input.nodes = routing.watcher?.withView { view in
             // A virtual Node may have a Service's address.
             view.nodes.isLoaded ? view.nodes.objects.values.filter { $0.internalIPv4.flatMap(view.service(at:)) == nil } : nil
@@ -281,14 +270,14 @@ struct ServerNodeNetwork: Sendable {
         input.tunnelled = routing.tunnelledNodes
         // The device reads them too, and reports a failure.
         input.ownAddresses = Set((try? HostNetworks.readForeignAddresses())?.map(\.address) ?? [])
-        input.internalIP = self.internalIP(among: input, or: earlier?.internalIP)
+        input.internalIP = self.internalIP(among: input, or: earlier?.controller?.internalIP)
         input.clusterPorts = self.clusterSettings.current.settings.nodePorts ?? []
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
         input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? self.store.records.isOn(byDefault: .podPorts)
         input.lanHosts = self.clusterSettings.current.settings.lanHosts ?? []
         let pinnedPorts = Set(self.announcer.clusterInfo.pinned.map(\.port))
         input.apiserverPorts = pinnedPorts.subtracting([6_443]).sorted().map { PortRange($0...$0) }
-        input.podPorts = self.nodeDevice?.podPorts ?? []
+        input.podPorts = self.nodeDevice?.learned.podPorts ?? []
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
         if input.nodes == nil, let earlier {
             input.isDualStack = earlier.isDualStack

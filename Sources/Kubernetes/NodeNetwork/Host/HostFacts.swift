@@ -12,7 +12,7 @@ struct HostFacts: Sendable, Equatable {
 
         /// Whether it is a route such as `unreachable` or `blackhole`.
         var isNull: Bool { self.interfaces.isEmpty }
-        var leadsToPods: Bool { self.interfaces.contains(where: PodInterfaces.includes) }
+        var leadsToPods: Bool { self.interfaces.contains(where: KnownInterface.leadsToPods) }
     }
 
     /// Where the machine's own rules lead a packet for the internet, in whichever table.
@@ -44,16 +44,25 @@ struct HostFacts: Sendable, Equatable {
         let hasRivalForDeviceMark: Bool
     }
 
+    /// A device that encapsulates packets without authenticating them: VXLAN, Geneve, or IPIP while it is up.
+    struct TunnelDevice: Sendable, Equatable {
+        let name: String
+        /// What it takes from other machines, and sends to them.
+        let traffic: Traffic
+        /// The address that it sends from, if it is a VXLAN device with a fixed one.
+        let source: IPAddress?
+    }
+
     /// Of both families, and without the device.
     let networks: HostNetworks
     /// A pod's interface that has come since the survey is missing.
     let interfaceNames: [UInt32: String]
-    /// The interfaces that lead to other machines: those with a gateway, a default route or the route to a server. Sorted.
-    let outerInterfaces: [String]
-    /// On a dialled worker: the interfaces by which it answers its servers, or a front that stands in a LAN behind it. Sorted.
-    private(set) var callerInterfaces: [String]
-    /// The addresses from which the CNI's VXLAN devices send, each with the port to which it sends.
-    let vxlanSenders: [SocketEntry.End]
+    /// The interfaces with a default route or a gateway. Sorted.
+    let routerInterfaces: [String]
+    /// Of both families. Sorted by name.
+    let tunnelDevices: [TunnelDevice]
+    /// The routes of `cilium_host` that contain its own address, and so lead to this Node's pods.
+    let ciliumPodRanges: [CIDR]
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
@@ -64,30 +73,29 @@ struct HostFacts: Sendable, Equatable {
 
     var specificRoutes: [OwnRoute] { self.routes.filter { !$0.destination.isDefault } }
 
-    /// The machine's own addresses on the `outerInterfaces`. Sorted.
-    var outerAddresses: [CIDR] {
-        self.addresses.filter { self.outerInterfaces.contains(self.interfaceNames[$0.interface] ?? "") }
-            .map { CIDR($0.address) }.sorted(by: CIDR.precedes)
-    }
-
-    var hasCilium: Bool { self.interfaceNames.values.contains(PodInterfaces.ciliumHost) }
+    var hasCNIWithOwnPools: Bool { self.interfaceNames.values.contains(where: KnownInterface.showsOwnPools) }
+    var hasCilium: Bool { self.interfaceNames.values.contains(KnownInterface.ciliumHost) }
 
     /// Without the link-local ones, of which each pod's interface has one.
     var addresses: Set<HostNetworks.Address> { self.networks.addresses.filter(\.address.isRoutable) }
 
+    func addresses(of interface: String) -> [IPAddress] {
+        self.addresses.filter { self.interfaceNames[$0.interface] == interface }.map(\.address)
+    }
+
+    /// The interfaces that send from one of these node addresses, or that have the CNI's own routes to Nodes.
+    func interfacesToNodes(from nodeAddresses: [IPAddress]) -> [String] {
+        self.tunnelDevices.filter { $0.source.map(nodeAddresses.contains) ?? false }.map(\.name)
+            + self.otherRules.overlayInterfaces
+    }
+
     /// While the uplink is down, the last answers stay. Otherwise packets would take another way for a moment when it returns.
     func remembering(_ earlier: HostFacts?) -> HostFacts {
-        guard let earlier, earlier.connectivity != .neverOnline else { return self }
-        guard self.connectivity != .online else {
-            // A dialled worker counts as online for as long as it has an address.
-            var facts: HostFacts = self
-            if facts.callerInterfaces.isEmpty { facts.callerInterfaces = earlier.callerInterfaces }
-            return facts
-        }
+        guard let earlier, earlier.connectivity != .neverOnline, self.connectivity != .online else { return self }
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: Set(self.outerInterfaces + earlier.outerInterfaces).sorted(),
-            callerInterfaces: earlier.callerInterfaces, vxlanSenders: self.vxlanSenders,
+            routerInterfaces: Set(self.routerInterfaces + earlier.routerInterfaces).sorted(), tunnelDevices: self.tunnelDevices,
+            ciliumPodRanges: self.ciliumPodRanges,
             routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute,
             linksByDefaultRoute: earlier.linksByDefaultRoute, connectivity: .offline, otherRules: self.otherRules)
     }
@@ -100,11 +108,20 @@ extension HostNetworks {
         self.addresses.filter { $0.subnet.contains(address) }.map(\.interface).min()
     }
 
-    /// The interfaces that lead to a router, and so to other machines rather than to pods.
-    var uplinks: [UInt32] {
+    /// The interfaces on which the main table has a gateway.
+    var interfacesWithGateway: [UInt32] {
         let routers: Set<IPAddress> = self.gateways.subtracting(self.addresses.map(\.address))
         // A link-local address does not tell the interface.
         let located: [UInt32] = routers.filter { !$0.isIPv6 || $0.isRoutable }.compactMap(self.interface(onLinkWith:))
         return self.ipv6Uplinks.union(located).sorted()
+    }
+}
+
+extension HostFacts.TunnelDevice {
+    /// Nil for any other interface.
+    init?(_ interface: Interface) {
+        let ipip: Traffic? = interface.kind == "ipip" && interface.isUp ? Traffic(.ipip) : nil
+        guard let traffic = interface.tunnelPort.map({ Traffic(.udp, $0...$0) }) ?? ipip else { return nil }
+        self.init(name: interface.name, traffic: traffic, source: interface.vxlanSource)
     }
 }

@@ -5,7 +5,7 @@ import Support
 /// Reads `HostFacts` from the kernel. Every method blocks.
 struct HostSurvey {
     /// A machine's own DNS queries skip the node network's rules, so they show the route that it has by itself.
-    private static let exemptFlow = Route.Flow(udpPort: AdmittedTraffic.dnsPort)
+    static let exemptFlow = Route.Flow(udpPort: AdmittedTraffic.dnsPort)
     /// Each of the machine's IPv6 addresses costs a request.
     private static let sourceLimit: Int = 16
 
@@ -13,18 +13,23 @@ struct HostSurvey {
     private let watchlist: Watchlist
     private let device: UInt32?
     private let interfaceNames: [UInt32: String]
-    private let vxlanSenders: [SocketEntry.End]
+    private let tunnelDevices: [HostFacts.TunnelDevice]
+    private let ciliumPodRanges: [CIDR]
     private let networks: HostNetworks
     /// Other programs' routes that are on the watchlist, in all tables.
     private let routes: [Route]
 
     init(_ input: NodeInput, watching watchlist: Watchlist, device: UInt32?) throws(KernelError) {
         var networks: HostNetworks = HostNetworks(addresses: try HostNetworks.readAddresses()).excluding(interface: device)
+        let interfaces: [Interface] = try Interface.all()
+        let cilium: UInt32? = interfaces.first { $0.name == KnownInterface.ciliumHost }?.index
         var routes: [Route] = []
+        var ciliumPodRanges: [CIDR] = []
         for family in AddressFamily.all(hasIPv6: true) {
             try Route.forEach(family) { route in
                 guard !NodeRouteTables.isOwn(route) else { return }
                 if route.table == Route.mainTable { networks.add(route, device: device) }
+                if networks.isRoute(route, aroundAddressOf: cilium) { ciliumPodRanges.append(route.destination) }
                 let leadsElsewhere: Bool = route.isUnreachable || route.exits.contains { $0 != device }
                 if leadsElsewhere, watchlist.includes(route) { routes.append(route) }
             }
@@ -32,9 +37,9 @@ struct HostSurvey {
         self.input = input
         self.watchlist = watchlist
         self.device = device
-        let interfaces: [Interface] = try Interface.all()
         self.interfaceNames = Dictionary(interfaces.map { ($0.index, $0.name) }) { $1 }
-        self.vxlanSenders = interfaces.compactMap(\.cniSender)
+        self.tunnelDevices = interfaces.compactMap(HostFacts.TunnelDevice.init).sorted { $0.name < $1.name }
+        self.ciliumPodRanges = ciliumPodRanges
         self.networks = networks
         self.routes = routes
     }
@@ -44,11 +49,11 @@ struct HostSurvey {
         let rules: [RoutingRule] = try RoutingRule.all(family)
         let tables: Set<UInt32> = Set(rules.compactMap(\.table)).union([Route.mainTable])
         let routes: [Route] = self.routes.filter { AddressFamily($0.destination.network) == family && tables.contains($0.table) }
-        var linkRoutes: [Route] = []
+        var hasRouteToLink: Bool = false
         var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
         for link in self.input.links.addresses {
             guard let route = try self.ownRoute(to: link, Self.exemptFlow) else { continue }
-            linkRoutes.append(route)
+            hasRouteToLink = true
             guard AddressFamily(link) == family, route.destination.isDefault else { continue }
             linksByDefaultRoute[link] = DefaultRouteEntry(
                 table: route.table, length: route.destination.length, interfaces: Set(self.names(of: route.exits)),
@@ -60,33 +65,16 @@ struct HostSurvey {
                 .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
         }
         let defaultExits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits)
-        let isOnline: Bool = linkRoutes.isEmpty ? try self.mayLinkOtherwise() : true
+        let isOnline: Bool = hasRouteToLink ? true : try self.mayLinkOtherwise()
         return HostFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
-            outerInterfaces: self.namesWithoutPods(of: defaultExits + self.exits(ofLinks: linkRoutes) + self.networks.uplinks),
-            callerInterfaces: self.namesWithoutPods(of: self.exits(ofLinks: try self.routesToCallers())),
-            vxlanSenders: self.vxlanSenders.filter { AddressFamily($0.address) == family }, routes: inEffect.withoutDuplicates(),
+            routerInterfaces: self.names(of: defaultExits + self.networks.interfacesWithGateway),
+            tunnelDevices: self.tunnelDevices,
+            ciliumPodRanges: self.ciliumPodRanges.filter { AddressFamily($0.network) == family },
+            routes: inEffect.withoutDuplicates(),
             defaultRoute: try self.defaultRoute(family), linksByDefaultRoute: linksByDefaultRoute,
             connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
-    }
-
-    /// A proxy or a front in a container does not make its bridge a way out.
-    private func exits(ofLinks routes: [Route]) -> [UInt32] {
-        routes.flatMap(\.exits).filter { !LANs.isVirtual(self.interfaceNames[$0] ?? "") }
-    }
-
-    /// A front on the machine itself shows no interface.
-    private func routesToCallers() throws(KernelError) -> [Route] {
-        var routes: [Route] = []
-        for caller in self.input.links.callers {
-            if let route = try self.ownRoute(to: caller, Self.exemptFlow), !route.isLocal { routes.append(route) }
-        }
-        return routes
-    }
-
-    private func namesWithoutPods(of interfaces: [UInt32]) -> [String] {
-        self.names(of: interfaces).filter { !PodInterfaces.includes($0) }
     }
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }
@@ -94,7 +82,7 @@ struct HostSurvey {
     /// A table may serve only some sources or marks, or come behind a VPN's default route. The kernel knows.
     private func isInEffect(_ route: Route) throws(KernelError) -> Bool {
         guard !route.destination.isDefault else { return true }
-        if self.names(of: route.exits).contains(where: PodInterfaces.includes) { return route.table == Route.mainTable }
+        if self.names(of: route.exits).contains(where: KnownInterface.leadsToPods) { return route.table == Route.mainTable }
         guard let sample = self.watchlist.ranges.intersection(route.destination).first,
             let taken = try self.ownRoute(to: sample.firstHost, Self.exemptFlow)
         else { return true }
@@ -102,7 +90,7 @@ struct HostSurvey {
     }
 
     private func summary(of rules: [RoutingRule], routes: [Route], _ assignment: NodeAssignment) -> HostFacts.OtherRules {
-        let nodes = RangeSet(assignment.ranges + (self.input.isRemote ? assignment.hosts.map { CIDR($0) } : []))
+        let nodes = RangeSet(assignment.ranges + (self.input.isWorker ? assignment.hosts.map { CIDR($0) } : []))
         let byTable: [UInt32: [Route]] = Dictionary(grouping: routes, by: \.table)
         let overlays: [(source: CIDR, routes: [Route])] = rules.compactMap { rule in
             let isBySource: Bool = !rule.isProtected && !rule.isInverted && rule.mask == 0
@@ -115,7 +103,7 @@ struct HostSurvey {
             priorities: RulePriorities(among: rules, table: UInt32(self.input.intercept.routeTable)),
             overlaySources: overlays.map(\.source).withoutDuplicates(),
             overlayInterfaces: self.names(of: overlays.flatMap(\.routes).flatMap(\.exits)),
-            rivalForLinkMark: self.input.side == .server ? nil : LinkMark.rival(self.input.intercept)?.priority,
+            rivalForLinkMark: self.input.isController ? nil : LinkMark.rival(self.input.intercept)?.priority,
             hasRivalForDeviceMark: rules.contains { $0.isRival(for: self.input.deviceMark, tables) })
     }
 
@@ -132,15 +120,16 @@ struct HostSurvey {
 
     /// A server's name may not be resolved yet.
     private func mayLinkOtherwise() throws(KernelError) -> Bool {
-        guard case .client(let links) = self.input.side else { return true }
-        if links.hasOtherWay, self.lans != LANs() { return true }
+        guard !self.input.isController else { return true }
+        if self.input.links.hasOtherWay, self.lans != LANs() { return true }
         for family in AddressFamily.all(hasIPv6: true) where try self.ownRoute(to: family.anyOnTheInternet, Route.Flow()) != nil {
             return true
         }
         return false
     }
 
-    private var lans: LANs { LANs(self.networks, interfaceNames: self.interfaceNames) }
+    /// The roles follow from the survey, so only the names can count here.
+    private var lans: LANs { LANs(self.networks) { self.interfaceNames[$0].flatMap(KnownInterface.named) == nil } }
 
     private func ownRoute(to address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {
         if let route = try self.lookUp(address, flow) { return route }
@@ -161,10 +150,12 @@ struct HostSurvey {
     }
 }
 
-extension Interface {
-    /// Nil unless it is a CNI's VXLAN device with a fixed source.
-    var cniSender: SocketEntry.End? {
-        guard PodInterfaces.includes(self.name), let source = self.vxlanSource else { return nil }
-        return SocketEntry.End(address: source, port: self.vxlanPort)
+extension HostNetworks {
+    /// Whether it is a route of the main table by that interface, to a range that has an address of that interface.
+    func isRoute(_ route: Route, aroundAddressOf interface: UInt32?) -> Bool {
+        guard let interface, route.table == Route.mainTable, route.exits == [interface] else { return false }
+        return self.addresses.contains {
+            $0.interface == interface && $0.address.isRoutable && route.destination.contains($0.address)
+        }
     }
 }

@@ -7,23 +7,13 @@ package struct LANs: Equatable, Sendable {
     package var ipv4: [Locator.Local] = []
     package var ipv6: [HostNetworks.Address] = []
 
-    /// How CNIs, kube-proxy and container runtimes name the devices that have an address.
-    private static let virtualPrefixes: [String] = [
-        "antrea", "br-", "cali", "cilium", "cni", "docker", "flannel", "kube", "lxc", "lxd", "nerdctl", "ovn", "podman", "tunl",
-        "virbr",
-        "vxlan", "weave",
-    ]
-
-    static func isVirtual(_ interface: String) -> Bool { Self.virtualPrefixes.contains(where: interface.hasPrefix) }
-
     package init() {}
 
-    init(_ networks: HostNetworks, interfaceNames: [UInt32: String]) {
-        let uplinks: [UInt32] = networks.uplinks
-        let usable: [HostNetworks.Address] = networks.addresses.filter(\.address.isRoutable).filter { own in
-            uplinks.contains(own.interface) || !Self.isVirtual(interfaceNames[own.interface] ?? "")
-        }
-        func rank(_ own: HostNetworks.Address) -> [UInt8] { [uplinks.contains(own.interface) ? 0 : 1] + own.address.bytes }
+    /// - Parameter leadsToMachines: whether an interface leads to other machines, and not to pods or containers.
+    init(_ networks: HostNetworks, leadsToMachines: (UInt32) -> Bool) {
+        let routed: [UInt32] = networks.interfacesWithGateway
+        let usable: [HostNetworks.Address] = networks.addresses.filter { $0.address.isRoutable && leadsToMachines($0.interface) }
+        func rank(_ own: HostNetworks.Address) -> [UInt8] { [routed.contains(own.interface) ? 0 : 1] + own.address.bytes }
         for own in usable.sorted(by: { rank($0).lexicographicallyPrecedes(rank($1)) }) {
             if let number = own.address.ipv4, own.subnet.length < 32 {
                 self.ipv4.append(Locator.Local(address: number, prefixLength: UInt8(own.subnet.length)))

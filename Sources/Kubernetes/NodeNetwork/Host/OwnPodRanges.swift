@@ -1,28 +1,34 @@
 import Addresses
 import Netlink
 
-/// Where this Node's pods have their addresses. They show the pods of a CNI whose interfaces `PodInterfaces` does not know.
-package struct OwnPodRanges: Sendable, Equatable {
+/// Where this Node's pods have their addresses. They show the pods of a CNI that `KnownInterface` does not list.
+struct OwnPodRanges: Sendable, Equatable {
     /// Kubernetes gives a Node its podCIDRs whether or not the CNI uses them.
-    var podCIDRs: [CIDR]
+    let podCIDRs: [CIDR]
     /// The operator has written these in `kubernetes.pod_cidrs`.
-    var stated: [CIDR]
+    let stated: [CIDR]
 
-    package init(podCIDRs: [CIDR] = [], stated: [CIDR] = []) {
-        self.podCIDRs = podCIDRs.sorted { $0.description < $1.description }
-        self.stated = stated
+    func known(on facts: HostFacts) -> [CIDR] { self.stated + self.podCIDRsInUse(on: facts) }
+
+    /// The interfaces that have an address in a podCIDR, or a route into a stated range.
+    func interfaces(on facts: HostFacts) -> [String] {
+        guard !facts.hasCNIWithOwnPools else { return [] }
+        let inUse = RangeSet(self.podCIDRsInUse(on: facts))
+        let byAddress: [String] = facts.addresses.filter { inUse.contains($0.address) }.compactMap {
+            facts.interfaceNames[$0.interface]
+        }
+        let routes: [HostFacts.OwnRoute] = facts.routes.filter { route in self.stated.contains { $0.contains(route.destination) }
+        }
+        return byAddress + routes.flatMap(\.interfaces)
     }
-}
 
-extension NodePlan {
-    /// A podCIDR counts only if the machine is its gateway, as a CNI makes it, and has no wider network there.
-    var knownPodRanges: [CIDR] {
-        let ranges: OwnPodRanges = self.input.podRanges
-        guard !self.facts.interfaceNames.values.contains(where: PodInterfaces.hasOwnPools) else { return ranges.stated }
-        let inUse: [CIDR] = ranges.podCIDRs.filter { range in
-            let own: Set<HostNetworks.Address> = self.facts.networks.addresses.filter { $0.subnet.overlaps(range) }
+    /// A podCIDR counts only if the machine is its gateway, as a CNI makes it, and has no wider network there. So with the podCIDR
+    /// 192.168.1.0/24, a bridge at 192.168.1.1/24 leads to pods, and a LAN at 192.168.1.10/24 does not.
+    private func podCIDRsInUse(on facts: HostFacts) -> [CIDR] {
+        guard !facts.hasCNIWithOwnPools else { return [] }
+        return self.podCIDRs.filter { range in
+            let own: Set<HostNetworks.Address> = facts.networks.addresses.filter { $0.subnet.overlaps(range) }
             return own.contains { $0.address == range.firstHost } && own.allSatisfy { range.contains($0.subnet) }
         }
-        return ranges.stated + inUse
     }
 }

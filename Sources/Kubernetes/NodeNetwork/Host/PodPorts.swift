@@ -13,12 +13,20 @@ enum PodPorts {
     /// Sorted.
     /// - Parameter addresses: those at which workers reach the machine.
     static func select(from sockets: [BoundSocket], at addresses: Set<IPAddress>, pods: Set<UInt64>) -> [TransportPort] {
-        let reachable: [BoundSocket] = sockets.filter { $0.address.isAny || addresses.contains($0.address) }
         // Or a pod would open a service of the machine by taking its port for IPv6, or at another address.
-        let closed: Set<Int> = Self.controlPlane.union(reachable.filter { !pods.contains($0.cgroup) }.map(\.port))
-        let open: [TransportPort] = reachable.filter {
+        let closed: Set<Int> = Self.controlPlane.union(Self.ofMachine(among: sockets, at: addresses, pods: pods))
+        let open: [TransportPort] = Self.reachable(sockets, at: addresses).filter {
             !closed.contains($0.port) && ($0.transport == .tcp || $0.port < Self.firstEphemeralPort)
         }.map { TransportPort(transport: $0.transport, number: $0.port) }
         return Array(Set(open).sorted().prefix(Self.limit))
+    }
+
+    /// The ports of the machine's own programs.
+    static func ofMachine(among sockets: [BoundSocket], at addresses: Set<IPAddress>, pods: Set<UInt64>) -> Set<Int> {
+        Set(Self.reachable(sockets, at: addresses).filter { !pods.contains($0.cgroup) }.map(\.port))
+    }
+
+    private static func reachable(_ sockets: [BoundSocket], at addresses: Set<IPAddress>) -> [BoundSocket] {
+        sockets.filter { $0.address.isAny || addresses.contains($0.address) }
     }
 }

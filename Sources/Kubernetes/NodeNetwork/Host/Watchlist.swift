@@ -9,9 +9,9 @@ struct Watchlist: Sendable {
 
     init(_ input: NodeInput) {
         let assignments: [NodeAssignment] = [input.assignment, input.assignment.ipv6].compactMap(\.self)
-        var addresses: [IPAddress] = assignments.flatMap(\.hosts) + input.links.addresses + input.links.callers
+        var addresses: [IPAddress] = assignments.flatMap(\.hosts) + input.links.addresses
         addresses += AddressFamily.all(hasIPv6: true).map(\.anyOnTheInternet)
-        let ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range)
+        let ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range) + input.statedPodCIDRs
         self.ranges = RangeSet(ranges + addresses.map { CIDR($0) })
     }
 
@@ -25,18 +25,26 @@ struct Watchlist: Sendable {
         case .rule: return true
         case .sysctl(let interface): return interface == nil || interface == device
         case .address(let address, _) where address.interface == device: return true
-        case .interface(let interface) where interface.cniSender != nil: return true
+        case .interface(let interface) where HostFacts.TunnelDevice(interface) != nil: return true
         case .interface(let interface) where facts.contains(where: { Self.matters(interface.name, to: $0) }): return true
         case .route(let route, _) where self.includes(route): return true
+        case .route(let route, _) where facts.contains(where: { Self.leadsToCiliumsPods(route, $0) }): return true
         case .address, .interface, .route: return facts.contains { $0.networks.areChanged(by: event) }
         }
     }
 
+    private static func leadsToCiliumsPods(_ route: Route, _ facts: HostFacts) -> Bool {
+        let isCiliums: Bool = route.interface.flatMap { facts.interfaceNames[$0] } == KnownInterface.ciliumHost
+        return isCiliums && facts.networks.isRoute(route, aroundAddressOf: route.interface)
+    }
+
     private static func matters(_ name: String, to facts: HostFacts) -> Bool {
-        let showsNewCNI: Bool =
-            PodInterfaces.hasOwnPools(name) && !facts.interfaceNames.values.contains(where: PodInterfaces.hasOwnPools)
-        return [NodeNetworkSettings.interface, PodInterfaces.ciliumHost].contains(name) || PodInterfaces.isLookalike(name)
-            || showsNewCNI || facts.outerInterfaces.contains(name) || facts.routes.contains { $0.interfaces.contains(name) }
+        let showsNewCNI: Bool = KnownInterface.showsOwnPools(name) && !facts.hasCNIWithOwnPools
+        let isInFacts: Bool =
+            facts.routerInterfaces.contains(name) || facts.tunnelDevices.contains { $0.name == name }
+            || facts.routes.contains { $0.interfaces.contains(name) }
+        return [NodeNetworkSettings.interface, KnownInterface.ciliumHost].contains(name) || KnownInterface.isLookalike(name)
+            || showsNewCNI || isInFacts
     }
 }
 

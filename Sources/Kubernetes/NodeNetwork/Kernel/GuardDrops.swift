@@ -10,32 +10,16 @@ struct GuardDrops: Sendable {
         let kind: NodeRules.Dropped
     }
 
-    /// The kernel's counters at the last reading. Each starts again when the table is replaced, or has been quiet for ten minutes.
-    private var counters: [Key: Int] = [:]
-    private var recent: [Key: (count: Int, last: Instant)] = [:]
+    private var recent = RecentCounts<Key>()
     /// Packets that the metrics have not counted yet.
     private var uncounted: Int = 0
 
-    private static let memory: Duration = .seconds(600)
-    private static let rowLimit: Int = 64
-
-    mutating func update(_ counters: [Key: Int], now: Instant) {
-        self.recent = self.recent.filter { now - $0.value.last < Self.memory }
-        for (key, counter) in counters {
-            let before: Int = self.counters[key] ?? 0
-            let added: Int = counter < before ? counter : counter - before
-            guard added > 0 else { continue }
-            self.uncounted += added
-            guard self.recent[key] != nil || self.recent.count < Self.rowLimit else { continue }
-            self.recent[key] = ((self.recent[key]?.count ?? 0) + added, now)
-        }
-        self.counters = counters
-    }
+    mutating func update(_ counters: [Key: Int], now: Instant) { self.uncounted += self.recent.update(counters, now: now) }
 
     /// Call after the kernel has got a new table and its routes. What was dropped between the two points to no fault.
     mutating func restart(from counters: [Key: Int]) {
         self.uncounted += counters.values.reduce(0, +)
-        self.counters = counters
+        self.recent.restart(from: counters)
     }
 
     mutating func takeUncounted() -> Int {
@@ -45,13 +29,13 @@ struct GuardDrops: Sendable {
 
     /// The most frequent come first.
     func rows(_ state: KernelState) -> [RouteRow] {
-        guard !self.recent.isEmpty else { return [] }
+        guard !self.recent.counts.isEmpty else { return [] }
         let entries: [TunnelList.Entry] = [state.ipv4, state.ipv6].flatMap { $0?.list.entries ?? [] }
         let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
         var counts: [Row: Int] = [:]
-        for (key, drops) in self.recent {
-            let cause: String = Self.cause(of: key, isListed: listed.contains(key.destination), side: state.input.side)
-            counts[Row(destination: key.destination.description, cause: cause), default: 0] += drops.count
+        for (key, count) in self.recent.counts {
+            let cause: String = Self.cause(of: key, isListed: listed.contains(key.destination), state.input)
+            counts[Row(destination: key.destination.description, cause: cause), default: 0] += count
         }
         return counts.sorted { ($1.value, $0.key.destination) < ($0.value, $1.key.destination) }.map { row, count in
             let packets: String = count == 1 ? "1 packet" : "\(count) packets"
@@ -65,11 +49,11 @@ struct GuardDrops: Sendable {
         let cause: String
     }
 
-    private static func cause(of key: Key, isListed: Bool, side: NodeInput.Side) -> String {
+    private static func cause(of key: Key, isListed: Bool, _ input: NodeInput) -> String {
         if isListed {
             return "the route into \(NodeNetworkSettings.interface) was missing or hidden; if it goes on, see ip rule"
         }
-        if side == .server {
+        if input.isController {
             return "this controller has neither a link nor a private route there; if that machine is in its private network, "
                 + "run ip route add \(key.destination) via ROUTER"
         }

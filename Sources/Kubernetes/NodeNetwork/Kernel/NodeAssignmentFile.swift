@@ -5,6 +5,11 @@ import Settings
 
 /// `node-network.json` in the state directory. It also says that the kernel may have the device and its rules.
 package struct NodeAssignmentFile: Sendable {
+    package struct Contents: Sendable, Equatable {
+        package var assignment: NodeAssignment
+        var learned = LearnedState()
+    }
+
     private struct Document: VersionedDocument {
         var version = 1
         var address: String
@@ -25,6 +30,12 @@ package struct NodeAssignmentFile: Sendable {
         var hostPorts: [StoredHostPorts]?
         var provenDefaultRoute: StoredRoute?
         var callers: [String]?
+        var peerAliases: [String]?
+        var podCIDRs: [String]?
+        /// Missing in the file of a version before 0.8.0, which is how the migration knows that it is due.
+        var inheritedLANs: [String]?
+        var neighbours: [String]?
+        var podPorts: [Int]?
     }
 
     private struct StoredRoute: Codable, Sendable {
@@ -53,36 +64,23 @@ package struct NodeAssignmentFile: Sendable {
 
     package var exists: Bool { access(self.path, F_OK) == 0 }
 
-    /// Nil if it is missing or damaged: the servers know all that it holds.
-    package func load() -> NodeAssignment? {
-        guard let document = try? self.file.load(maximumSize: 4 << 20),
-            let address = IPAddress(document.address), !address.isIPv6
+    /// Nil if it is missing or damaged. The servers then assign the same again, and the machine starts as a new one does.
+    /// - Parameter role: of the daemon that owns the file.
+    package func load(as role: Role) -> Contents? {
+        guard let document = try? self.file.load(maximumSize: 4 << 20), let address = Self.addresses([document.address]).first
         else { return nil }
-        let addresses = { (texts: [String]) in texts.compactMap { IPAddress($0) }.filter { !$0.isIPv6 } }
         var assignment = NodeAssignment(
-            address: address, ranges: document.ranges.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 },
-            hosts: addresses(document.hosts))
-        assignment.internalIP = addresses([document.internalIP ?? ""]).first
-        assignment.fallbacks = addresses(document.fallbacks)
-        assignment.aliases = addresses(document.aliases ?? [])
+            Self.kind(in: document, role), address: address, ranges: Self.ranges(document.ranges),
+            hosts: Self.addresses(document.hosts))
         assignment.clusterPorts = document.clusterPorts?.compactMap { PortRange($0) } ?? []
         assignment.isDualStack = document.isDualStack ?? false
         assignment.opensPodPorts = document.opensPodPorts ?? false
-        assignment.usedRanges = document.usedRanges?.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 } ?? []
-        assignment.gateway = document.gateway
-        assignment.provenDefaultRoute = document.provenDefaultRoute.map { stored in
-            DefaultRouteEntry(
-                table: stored.table, length: stored.length, interfaces: Set(stored.interfaces),
-                gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
-        }
-        assignment.callers = Set(document.callers?.compactMap { IPAddress($0) } ?? [])
-        assignment.controllers = addresses(document.controllers ?? [])
+        assignment.usedRanges = Self.ranges(document.usedRanges)
+        assignment.controllers = Self.addresses(document.controllers)
         for (announced, node) in document.announced ?? [:] {
-            if let announced = addresses([announced]).first { assignment.announced[announced] = addresses([node]).first }
-        }
-        for stored in document.hostPorts ?? [] {
-            let ports = Set(stored.ports.compactMap { PortRange($0) })
-            for host in addresses(stored.hosts) { assignment.hostPorts[host] = ports }
+            if let announced = Self.addresses([announced]).first {
+                assignment.announced[announced] = Self.addresses([node]).first
+            }
         }
         for stored in document.lanHosts ?? [] {
             guard let range = CIDR(stored.range), let host = LANHost(range, ports: stored.ports.compactMap { PortRange($0) })
@@ -92,34 +90,86 @@ package struct NodeAssignmentFile: Sendable {
         for (host, text) in document.ipv6Hosts ?? [:] {
             if let host = IPAddress(host), let address = IPAddress(text), address.isIPv6 { assignment.ipv6Hosts[host] = address }
         }
-        return assignment
+        return Contents(assignment: assignment, learned: Self.learned(in: document, role))
     }
 
-    func save(_ assignment: NodeAssignment) throws {
+    private static func kind(in document: Document, _ role: Role) -> NodeAssignment.Kind {
+        let fallbacks: [IPAddress] = Self.addresses(document.fallbacks)
+        if role == .server {
+            return .controller(
+                .init(
+                    internalIP: Self.addresses([document.internalIP ?? ""]).first, fallbacks: fallbacks,
+                    aliases: Self.addresses(document.aliases), peerAliases: Self.addresses(document.peerAliases)))
+        }
+        if document.hosts.contains(document.address) { return .ordinaryNode(fallbacks: fallbacks) }
+        var hostPorts: [IPAddress: Set<PortRange>] = [:]
+        for stored in document.hostPorts ?? [] {
+            let ports = Set(stored.ports.compactMap { PortRange($0) })
+            for host in Self.addresses(stored.hosts) { hostPorts[host] = ports }
+        }
+        return .worker(hostPorts: hostPorts)
+    }
+
+    private static func learned(in document: Document, _ role: Role) -> LearnedState {
+        var learned = LearnedState()
+        learned.podCIDRs = document.podCIDRs?.compactMap { CIDR($0) } ?? []
+        learned.gateway = document.gateway
+        learned.provenDefaultRoute = document.provenDefaultRoute.map { stored in
+            DefaultRouteEntry(
+                table: stored.table, length: stored.length, interfaces: Set(stored.interfaces),
+                gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
+        }
+        learned.callers = Set(document.callers?.compactMap { IPAddress($0) } ?? [])
+        if role == .client { learned.inheritedLANs = document.inheritedLANs }
+        learned.neighbours = Self.addresses(document.neighbours)
+        learned.podPorts = document.podPorts?.filter { (1...65_535).contains($0) } ?? []
+        return learned
+    }
+
+    /// Only those of IPv4.
+    private static func addresses(_ texts: [String]?) -> [IPAddress] {
+        texts?.compactMap { IPAddress($0) }.filter { !$0.isIPv6 } ?? []
+    }
+
+    /// Only those of IPv4.
+    private static func ranges(_ texts: [String]?) -> [CIDR] {
+        texts?.compactMap { CIDR($0) }.filter { !$0.network.isIPv6 } ?? []
+    }
+
+    func save(_ contents: Contents) throws {
+        let assignment: NodeAssignment = contents.assignment
+        let learned: LearnedState = contents.learned
         var document = Document(
             address: "\(assignment.address)", ranges: assignment.ranges.map(\.description),
-            hosts: assignment.hosts.map(\.description),
-            internalIP: assignment.internalIP?.description, fallbacks: assignment.fallbacks.map(\.description),
-            aliases: assignment.aliases.map(\.description), clusterPorts: assignment.clusterPorts.map(\.description),
-            isDualStack: assignment.isDualStack, opensPodPorts: assignment.opensPodPorts,
-            usedRanges: assignment.usedRanges.map(\.description),
+            hosts: assignment.hosts.map(\.description), internalIP: assignment.controller?.internalIP?.description,
+            fallbacks: assignment.fallbacks.map(\.description), aliases: assignment.controller?.aliases.map(\.description) ?? [],
+            clusterPorts: assignment.clusterPorts.map(\.description), isDualStack: assignment.isDualStack,
+            opensPodPorts: assignment.opensPodPorts, usedRanges: assignment.usedRanges.map(\.description),
             ipv6Hosts: Dictionary(uniqueKeysWithValues: assignment.ipv6Hosts.map { ("\($0)", "\($1)") }))
         document.controllers = assignment.controllers.map(\.description)
         document.announced = Dictionary(uniqueKeysWithValues: assignment.announced.map { ("\($0)", "\($1)") })
         document.hostPorts = Dictionary(grouping: assignment.hostPorts, by: \.value).map { ports, entries in
             StoredHostPorts(hosts: entries.map(\.key.description).sorted(), ports: ports.map(\.description).sorted())
         }
-        document.provenDefaultRoute = assignment.provenDefaultRoute.map {
+        document.provenDefaultRoute = learned.provenDefaultRoute.map {
             StoredRoute(
                 table: $0.table, length: $0.length, interfaces: $0.interfaces.sorted(),
                 gateways: $0.gateways.map(\.description).sorted())
         }
-        if !assignment.callers.isEmpty { document.callers = assignment.callers.map(\.description).sorted() }
+        if !learned.callers.isEmpty { document.callers = learned.callers.map(\.description).sorted() }
         if !assignment.lanHosts.isEmpty {
             document.lanHosts = assignment.lanHosts.map {
                 StoredLANHost(range: "\($0.range)", ports: $0.ports.map(\.description))
             }
-            document.gateway = assignment.gateway
+            document.gateway = learned.gateway
+        }
+        document.podCIDRs = learned.podCIDRs.map(\.description)
+        if let controller = assignment.controller {
+            document.peerAliases = controller.peerAliases.map(\.description)
+            document.neighbours = learned.neighbours.map(\.description)
+            document.podPorts = learned.podPorts
+        } else {
+            document.inheritedLANs = learned.inheritedLANs
         }
         try self.file.save(document, isIndented: false)
     }

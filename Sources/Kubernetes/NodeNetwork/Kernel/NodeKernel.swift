@@ -12,11 +12,15 @@ package struct NodeKernel: Sendable {
     private(set) var replacements: Int = 0
 
     /// Whether nftables has the statements for sockets. False in a process that may not change it.
-    static let matchesSockets: Bool = {
-        let chain = Ruleset.Chain("input", .filter, .input, priority: 0, [[.boundSocket]])
+    static let matchesSockets: Bool = Self.supports(.boundSocket)
+    /// The same for the statement that looks up a route.
+    static let matchesRoutes: Bool = Self.supports(.sourceRouted(by: "lo"))
+
+    private static func supports(_ statement: Statement) -> Bool {
+        let chain = Ruleset.Chain("input", .filter, .input, priority: 0, [[statement]])
         // The error is the answer.
         return (try? Nftables.check(Ruleset(table: "gotunnel_probe", chains: [chain]))) != nil
-    }()
+    }
 
     /// IPv6 ignores a route without a carrier only by a sysctl that netlink cannot set. A nexthop object has the same effect.
     private static let nextHop: UInt32 = 0x6774_0000
@@ -53,7 +57,7 @@ package struct NodeKernel: Sendable {
             return "this machine's Node has no IPv6 InternalIP; start its kubelet with both addresses in --node-ip"
         }
         return
-            "IPv6 is disabled on \(state.input.side == .server ? "this controller" : "this machine"); see the sysctl disable_ipv6"
+            "IPv6 is disabled on \(state.input.isController ? "this controller" : "this machine"); see the sysctl disable_ipv6"
     }
 
     private static func route(
@@ -91,6 +95,20 @@ package struct NodeKernel: Sendable {
             for family in AddressFamily.all(hasIPv6: true) {
                 for (destination, count) in try Nftables.addressCounts(of: kind.set(family), in: NodeRules.table) {
                     counts[.init(destination: destination, kind: kind)] = count
+                }
+            }
+        }
+        return counts
+    }
+
+    static func outsideRefusals() throws(KernelError) -> [OutsideRefusals.Key: Int] {
+        var counts: [OutsideRefusals.Key: Int] = [:]
+        for kind in NodeRules.Refused.allCases {
+            for family in AddressFamily.all(hasIPv6: true) {
+                for (source, count) in try Nftables.addressCounts(of: kind.set(family), in: NodeRules.table) {
+                    // nft(8) could not load a saved set of interfaces' names. The lookup fails if there is no route.
+                    let wayBack: Route? = try? Route.lookUp(source, HostSurvey.exemptFlow)
+                    counts[.init(source: source, interface: wayBack?.interface, kind: kind)] = count
                 }
             }
         }

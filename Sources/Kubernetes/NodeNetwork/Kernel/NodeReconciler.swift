@@ -3,6 +3,7 @@ import AdminModel
 import Glibc
 import Netlink
 import Settings
+import Support
 import TunnelPackets
 import TunnelWire
 
@@ -17,7 +18,7 @@ struct NodeReconciler: Sendable {
         let distantNodes: Set<IPAddress>
 
         init(_ plan: NodePlan) {
-            let isController: Bool = plan.input.side == .server
+            let isController: Bool = plan.input.isController
             self.network = isController ? plan.privateNetwork.flatMap(\.destinations) : []
             self.reachesLANHosts = isController && plan.distantLANHosts.isEmpty
             let near = RangeSet(self.network)
@@ -46,18 +47,21 @@ struct NodeReconciler: Sendable {
 
     private struct Survey {
         let assignment: NodeAssignment
-        let side: NodeInput.Side
+        let links: NodeInput.Links
         let watchlist: Watchlist
         let ipv4: HostFacts
         let ipv6: HostFacts?
         /// False after an event that matters.
         var isCurrent: Bool = true
+
+        var facts: [HostFacts] { [self.ipv4, self.ipv6].compactMap(\.self) }
     }
 
     /// The index of the device that this process has open.
     private var attached: UInt32?
     private(set) var kernel = NodeKernel()
     private var cgroups = PodCgroups()
+    private var listedPodPorts: ListedPodPorts?
     private var upstreams = ProxyUpstreams(user: getuid())
     private var survey: Survey?
     /// Nil after a failure, so that everything is repeated.
@@ -76,16 +80,18 @@ struct NodeReconciler: Sendable {
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
     mutating func enforce(_ given: NodeInput, hasLink: Bool, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
         var input: NodeInput = given
-        input.podPorts = self.podPorts(of: input.assignment)
+        self.readPodPorts(into: &input)
         input.proxyUpstreams = self.proxyUpstreams(hasLink: hasLink)
         input.matchesSockets = NodeKernel.matchesSockets
+        input.matchesRoutes = NodeKernel.matchesRoutes
         let hasNewFacts: Bool = try self.refreshSurvey(for: input)
+        guard let survey else { throw KernelError("the machine's routes have not been read") }
+        if input.learned.inheritedLANs == nil { input.learned.inheritedLANs = InheritedLANs.find(input, survey.facts) }
         if let applied, !hasNewFacts, applied.state.input == input, !Self.mayGainIPv6(applied) {
             try self.kernel.enforce(applied.state.ruleset)
             return applied
         }
         self.applied = nil
-        guard let survey else { throw KernelError("the machine's routes have not been read") }
         let applied: Applied = try self.apply(KernelState(input, ipv4: survey.ipv4, ipv6: survey.ipv6), opened: &opened)
         self.applied = applied
         return applied
@@ -98,16 +104,29 @@ struct NodeReconciler: Sendable {
     }
 
     /// The kernel announces no new listener. Without its modules for ss(8), no port is opened.
-    private mutating func podPorts(of assignment: NodeAssignment) -> [TransportPort] {
-        let sockets: [BoundSocket] = assignment.opensPodPorts ? (try? BoundSocket.all()) ?? [] : []
-        let addresses: [IPAddress?] = [assignment.address, assignment.internalIP, assignment.ipv6?.address]
-        return PodPorts.select(
-            from: sockets, at: Set(addresses.compactMap(\.self)), pods: self.cgroups.pods(among: Set(sockets.map(\.cgroup))))
+    private mutating func readPodPorts(into input: inout NodeInput) {
+        let assignment: NodeAssignment = input.assignment
+        guard assignment.opensPodPorts else {
+            self.listedPodPorts = nil
+            input.learned.podPorts = []
+            return
+        }
+        let sockets: [BoundSocket] = (try? BoundSocket.all()) ?? []
+        let addresses = Set([assignment.address, assignment.controller?.internalIP, assignment.ipv6?.address].compactMap(\.self))
+        let pods: Set<UInt64> = self.cgroups.pods(among: Set(sockets.map(\.cgroup)))
+        input.podPorts = PodPorts.select(from: sockets, at: addresses, pods: pods)
+        guard input.isController else { return }
+        var listed: ListedPodPorts = self.listedPodPorts ?? ListedPodPorts(stored: input.learned.podPorts, now: .now)
+        listed.update(
+            listening: Set(input.podPorts.map(\.number)), taken: PodPorts.ofMachine(among: sockets, at: addresses, pods: pods),
+            now: .now)
+        self.listedPodPorts = listed
+        input.learned.podPorts = listed.numbers
     }
 
     private mutating func proxyUpstreams(hasLink: Bool) -> Set<SocketEntry.End> {
-        guard let state = self.applied?.state, state.input.isRemote else { return [] }
-        let proxy = Set(state.input.links.localProxies(state.ipv4.plan.facts))
+        guard let state = self.applied?.state, state.input.isWorker else { return [] }
+        let proxy = Set(state.input.links.localProxies(state.ipv4.plan))
         let mayChange: Bool = !self.upstreams.endpoints.isEmpty || (!proxy.isEmpty && !hasLink)
         // Without the kernel's modules for ss(8), nothing is learned.
         if mayChange, let sockets = try? SocketEntry.all(.tcp, in: [.established, .connecting]) {
@@ -129,10 +148,10 @@ struct NodeReconciler: Sendable {
         let device: UInt32? = self.attached
         let hasEvent: Bool? = self.changes?.contain { event in
             guard let last else { return true }
-            return last.watchlist.needsSurvey(after: event, facts: [last.ipv4, last.ipv6].compactMap(\.self), device: device)
+            return last.watchlist.needsSurvey(after: event, facts: last.facts, device: device)
         }
         if hasEvent ?? true { self.survey?.isCurrent = false }
-        if let survey, survey.isCurrent, survey.assignment == input.assignment, survey.side == input.side { return false }
+        if let survey, survey.isCurrent, survey.assignment == input.assignment, survey.links == input.links { return false }
         let watchlist = Watchlist(input)
         let reading = try HostSurvey(
             input, watching: watchlist, device: try Interface.named(NodeNetworkSettings.interface)?.index)
@@ -141,7 +160,7 @@ struct NodeReconciler: Sendable {
             ipv6 = try reading.facts(for: assignment).remembering(last?.ipv6)
         }
         self.survey = Survey(
-            assignment: input.assignment, side: input.side, watchlist: watchlist,
+            assignment: input.assignment, links: input.links, watchlist: watchlist,
             ipv4: try reading.facts(for: input.assignment).remembering(last?.ipv4), ipv6: ipv6)
         return true
     }
@@ -161,7 +180,7 @@ struct NodeReconciler: Sendable {
         for case let family? in [state.ipv4, applied.ipv6] {
             // The lookup fails if there is no route.
             applied.misrouted.merge(RoutingPlan.misrouted(family, device: interface.index) { try? Route.lookUp($0, $1) }) { $1 }
-            guard hasNewTable, state.input.isRemote else { continue }
+            guard hasNewTable, state.input.isWorker else { continue }
             // Without conntrack's netlink module, such a flow recovers when it has paused for 30 s.
             try? Conntrack.forgetDatagramFlows(
                 family.plan.family, where: family.list.isStale(ownAddresses: family.plan.ownAddresses))

@@ -32,26 +32,43 @@ extension TunnelList {
 }
 
 extension NodePlan {
-    private static let privateRanges: [CIDR] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"].compactMap {
-        CIDR($0)
+    /// On a controller: its own network, in which it passes the workers' packets on to Nodes and `lan_hosts`.
+    ///
+    /// The default route counts only if all controllers share a network. Suppose that c1 is at home and c2 in an office with the
+    /// listed host 10.0.0.50: c1's default route would take that address to the provider, unencrypted.
+    var privateNetwork: [ClearPath] {
+        let others: [IPAddress] = self.assignment.controllers.filter { !self.localAddresses.contains($0) }
+        let peerAliases: [IPAddress] = self.assignment.controller?.peerAliases ?? []
+        let hasOneSite: Bool = self.distant(among: others).allSatisfy(peerAliases.contains)
+        return ClearPath.of(self.facts.routes) { route in
+            guard route.destination.isDefault else { return self.privateParts(ofSpecific: route) }
+            guard hasOneSite, self.isPrivateDefault(route) else { return [] }
+            // A stopped server beyond a router has no fallback route, so its machine could not answer.
+            return RangeSet(CIDR.privateRanges).intersection(route.destination).flatMap {
+                $0.subtracting(others.map { CIDR($0) })
+            }
+        }
     }
 
-    /// On a controller: its own network, in which it passes the workers' packets on to Nodes and `lan_hosts`.
-    var privateNetwork: [ClearPath] {
-        let privateRanges = RangeSet(Self.privateRanges)
-        func specific(_ route: HostFacts.OwnRoute) -> [CIDR] {
-            self.isDeliberate(route) ? [route.destination] : privateRanges.intersection(route.destination)
-        }
-        let near = RangeSet(ClearPath.of(self.facts.specificRoutes, to: specific).flatMap(\.destinations))
-        let others: [IPAddress] = self.assignment.controllers.filter { !self.localAddresses.contains($0) }
-        // With several sites, a private address may belong to another, and the default route would take it to the provider.
-        let hasOneSite: Bool = self.assignment.dialsPeersPrivately || others.allSatisfy(near.contains)
-        return ClearPath.of(self.facts.routes) { route in
-            guard route.destination.isDefault else { return specific(route) }
-            guard hasOneSite, route.interfaces.allSatisfy(self.hasPrivateAddress) else { return [] }
-            // A stopped server beyond a router has no fallback route, so its machine could not answer.
-            return privateRanges.intersection(route.destination).flatMap { $0.subtracting(others.map { CIDR($0) }) }
-        }
+    /// Returns the controllers' addresses at which an answer would show that the default route leads through a shared network.
+    func worthDialling(among controllers: [IPAddress]) -> [IPAddress] {
+        guard self.facts.routes.contains(where: self.isPrivateDefault) else { return [] }
+        return self.distant(among: controllers).filter { $0.isPrivate && !self.localAddresses.contains($0) }
+    }
+
+    /// Those to which no specific route leads within a private network, and that have not answered over the default route.
+    private func distant(among controllers: [IPAddress]) -> [IPAddress] {
+        let near = RangeSet(ClearPath.of(self.facts.specificRoutes, to: self.privateParts).flatMap(\.destinations))
+        let answered: [IPAddress] = self.input.learned.neighbours + self.input.assignment.inIPv6(self.input.learned.neighbours)
+        return controllers.filter { !near.contains($0) && !answered.contains($0) }
+    }
+
+    private func privateParts(ofSpecific route: HostFacts.OwnRoute) -> [CIDR] {
+        self.isDeliberate(route) ? [route.destination] : RangeSet(CIDR.privateRanges).intersection(route.destination)
+    }
+
+    private func isPrivateDefault(_ route: HostFacts.OwnRoute) -> Bool {
+        route.destination.isDefault && !route.isNull && route.interfaces.allSatisfy(self.hasPrivateAddress)
     }
 
     /// The private entries of `lan_hosts` to which a controller has no such way.
@@ -71,9 +88,6 @@ extension NodePlan {
     }
 
     private func hasPrivateAddress(_ interface: String) -> Bool {
-        self.facts.networks.addresses.contains { own in
-            let isOfInterface: Bool = self.facts.interfaceNames[own.interface] == interface
-            return isOfInterface && AddressFamily(own.address) == self.family && own.address.isPrivateOrUniqueLocal
-        }
+        self.facts.addresses(of: interface).contains { AddressFamily($0) == self.family && $0.isPrivateOrUniqueLocal }
     }
 }

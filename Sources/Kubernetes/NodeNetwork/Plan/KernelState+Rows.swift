@@ -12,8 +12,8 @@ extension KernelState.Family {
         let sideEffect: String? = plan.lackOfFallback ?? plan.overlapWithPods ?? plan.lackOfLinkMark
         var rows: [RouteRow] = [RouteRow(plan.assignment.address, via: .local, reason: sideEffect)]
         rows += plan.rangeRows(misrouted: misrouted)
-        if plan.family == .ipv4 { rows += plan.input.podPorts.map { RouteRow($0, via: .hostNetworkPod) } }
-        guard plan.input.isRemote else { return rows + plan.lanRows }
+        if plan.family == .ipv4 { rows += plan.input.podPorts.map { RouteRow($0, via: .hostNetworkPod) } + plan.inheritedRows }
+        guard plan.input.isWorker else { return rows + plan.lanRows }
         return rows + self.list.entries.flatMap(self.lanRows) + plan.nodeRows(misrouted: misrouted)
     }
 
@@ -22,7 +22,7 @@ extension KernelState.Family {
         let hasLastResort: Bool = self.plan.needsLastResort && self.plan.facts.defaultRoute == .missing
         guard !entry.ranges.isEmpty, entry.way == .tunnel || hasLastResort else { return [RouteRow(host, via: .ownRoute)] }
         let kept: [LANHost] = entry.keptRanges.prefix(Self.keptRowLimit).compactMap { LANHost($0, ports: host.ports) }
-        return [RouteRow(host, via: self.plan.assignment.gateway.map { .gateway($0) } ?? .servers)]
+        return [RouteRow(host, via: self.plan.input.learned.gateway.map { .gateway($0) } ?? .servers)]
             + kept.map { RouteRow($0, via: .ownRoute) }
     }
 }
@@ -45,9 +45,19 @@ extension NodePlan {
         }
     }
 
+    fileprivate var inheritedRows: [RouteRow] {
+        self.roles.entries.filter { $0.reason == .inherited && $0.isConnected }.map { entry in
+            let reason: String =
+                "every machine there may route into the cluster, as before version 0.8.0; to keep that, add interfaces: "
+                + "{lan: [\(entry.name)]} under kubernetes in this machine's file, or outside in place of lan to end it, "
+                + "and run gotunnelctl reload"
+            return RouteRow("from \(entry.name)", via: .interface, reason: reason)
+        }
+    }
+
     /// On a controller or an ordinary Node.
     fileprivate var lanRows: [RouteRow] {
-        guard self.input.side == .server else { return self.assignment.lanHosts.map { RouteRow($0, via: .ownRoute) } }
+        guard self.input.isController else { return self.assignment.lanHosts.map { RouteRow($0, via: .ownRoute) } }
         let distant: [CIDR] = self.distantLANHosts
         return self.assignment.lanHosts.map { host in
             let reason: String =
@@ -114,7 +124,7 @@ extension NodePlan {
     }
 
     fileprivate var lackOfFallback: String? {
-        guard self.input.side == .server, self.fallback == nil, !self.assignment.fallbacks.isEmpty else {
+        guard self.input.isController, self.fallback == nil, !self.assignment.fallbacks.isEmpty else {
             return nil
         }
         return "no other controller is on this machine's subnet, so it reaches no worker "
@@ -122,8 +132,8 @@ extension NodePlan {
     }
 
     fileprivate var overlapWithPods: String? {
-        let uplinks: [UInt32] = self.facts.networks.uplinks
-        let networks: [CIDR] = self.facts.networks.addresses.filter { uplinks.contains($0.interface) }.map(\.subnet)
+        let routed: [UInt32] = self.facts.networks.interfacesWithGateway
+        let networks: [CIDR] = self.facts.networks.addresses.filter { routed.contains($0.interface) }.map(\.subnet)
         for pool in self.assignment.podRanges {
             guard let network = networks.filter(pool.overlaps).map(\.description).min() else { continue }
             return "the CNI's pool \(pool) overlaps this machine's LAN \(network), so its pods may not reach that LAN, and a pod "

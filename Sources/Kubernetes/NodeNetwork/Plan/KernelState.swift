@@ -16,6 +16,7 @@ import Netlink
 // - What the list selects enters the device or is dropped. Each exception is a `ClearPath`, the fallback route or a link's address.
 // - A connection that began in the tunnel stays there or is dropped, and no other enters it. Only the lookups of step 1 and unanswered packets choose a way.
 // - A destination has one route into the device.
+// - From an interface whose role is `outside`, only replies and Services enter the device or the overlay; see `NodeRules+Entry`.
 
 /// All that the node network wants of the kernel. Pure.
 struct KernelState: Sendable {
@@ -38,9 +39,10 @@ struct KernelState: Sendable {
     let ruleset: Ruleset
 
     init(_ input: NodeInput, ipv4: HostFacts, ipv6: HostFacts?) {
-        self.ipv4 = Family(NodePlan(input, input.assignment, facts: ipv4))
+        let roles = InterfaceRoles(input, [ipv4, ipv6].compactMap(\.self))
+        self.ipv4 = Family(NodePlan(input, input.assignment, facts: ipv4, roles: roles))
         if let assignment = input.assignment.ipv6, let ipv6 {
-            self.ipv6 = Family(NodePlan(input, assignment, facts: ipv6))
+            self.ipv6 = Family(NodePlan(input, assignment, facts: ipv6, roles: roles))
         } else {
             self.ipv6 = nil
         }

@@ -2,8 +2,38 @@ import Addresses
 import Settings
 import TunnelWire
 
-/// A machine's place in the node network. It is stored, so that the device has its address at boot, before the kubelet starts.
+/// The place in the node network that the cluster gives a machine. It is stored, so that the device has its address at boot, before
+/// the kubelet starts. `LearnedState` has what the machine finds out by itself.
 package struct NodeAssignment: Sendable, Equatable {
+    /// What the machine is, with the values that only such a machine has.
+    package enum Kind: Sendable, Equatable {
+        case controller(Controller)
+        /// A Node beside the controllers. Its address is its InternalIP, and its device leads only to the workers.
+        case ordinaryNode(fallbacks: [IPAddress])
+        /// A machine that reaches the other Nodes through the device. It knows what each host admits besides `clusterPorts`.
+        case worker(hostPorts: [IPAddress: Set<PortRange>])
+    }
+
+    package struct Controller: Sendable, Equatable {
+        /// That of its Node, which its own packets carry.
+        package var internalIP: IPAddress?
+        package var fallbacks: [IPAddress]
+        /// The other addresses at which its apiserver is an endpoint. Behind a one-to-one NAT, no interface has them.
+        package var aliases: [IPAddress]
+        /// The same of the other controllers.
+        package var peerAliases: [IPAddress]
+
+        package init(
+            internalIP: IPAddress? = nil, fallbacks: [IPAddress] = [], aliases: [IPAddress] = [], peerAliases: [IPAddress] = []
+        ) {
+            self.internalIP = internalIP
+            self.fallbacks = fallbacks
+            self.aliases = aliases
+            self.peerAliases = peerAliases
+        }
+    }
+
+    package var kind: Kind
     package var address: IPAddress
     /// Where the workers' addresses are.
     package var ranges: [CIDR]
@@ -13,60 +43,70 @@ package struct NodeAssignment: Sendable, Equatable {
     package var controllers: [IPAddress] = []
     /// By the address that a Node's overlay announces in its place, the Node's InternalIP or node address.
     package var announced: [IPAddress: IPAddress] = [:]
-    /// On a server: its Node's InternalIP, which its own packets carry.
-    package var internalIP: IPAddress?
-    /// On a server or an ordinary Node: the InternalIPs of the other controllers, in the order in which they should stand in for it.
-    package var fallbacks: [IPAddress] = []
-    /// On a server: the other addresses at which its apiserver is an endpoint. Behind a one-to-one NAT, no interface has them.
-    package var aliases: [IPAddress] = []
-    /// On a server: whether it dials every other server at a private address, which shows that they share a network. Not stored.
-    package var dialsPeersPrivately: Bool = false
     /// `allow_ports` of the cluster settings.
     package var clusterPorts: [PortRange] = []
-    /// On a worker: what each host admits besides.
-    package var hostPorts: [IPAddress: Set<PortRange>] = [:]
     /// `pod_ports` of the cluster settings.
     package var opensPodPorts: Bool = false
     /// The part of `ranges` that has workers; empty if no server says.
     package var usedRanges: [CIDR] = []
-    /// On a worker: the CNI's address pools. Not stored.
+    /// The CNI's address pools, as far as the servers tell a client. Not stored.
     package var podRanges: [CIDR] = []
     /// `lan_hosts` of the cluster settings.
     package var lanHosts: [LANHost] = []
-    /// On a worker: the server through which it reaches those. That one's conntrack knows its open connections.
-    package var gateway: String?
-    /// On a worker: the last default route that has carried a link to a private address. `NodeDevice` fills it in.
-    var provenDefaultRoute: DefaultRouteEntry?
-    /// On a dialled worker: `NodeInput.Links.callers`, for the next process. `NodeDevice` fills it in.
-    package internal(set) var callers: Set<IPAddress> = []
     /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
     /// This maps each host to its IPv6 InternalIP.
     package var ipv6Hosts: [IPAddress: IPAddress] = [:]
 
-    /// Whether the address is a host's. On a client, that makes the machine an ordinary Node, and the address its InternalIP.
-    package var isHost: Bool { self.hosts.contains(self.address) }
-
-    package init(address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
+    package init(_ kind: Kind, address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
+        self.kind = kind
         self.address = address
         self.ranges = ranges
         self.hosts = hosts
     }
 
+    /// Nil on another machine.
+    package var controller: Controller? { if case .controller(let controller) = self.kind { controller } else { nil } }
+    var isOrdinaryNode: Bool { if case .ordinaryNode = self.kind { true } else { false } }
+    var isWorker: Bool { if case .worker = self.kind { true } else { false } }
+
+    /// The InternalIPs of the controllers that can stand in for this machine's daemon, the best first.
+    package var fallbacks: [IPAddress] {
+        switch self.kind {
+        case .controller(let controller): controller.fallbacks
+        case .ordinaryNode(let fallbacks): fallbacks
+        case .worker: []
+        }
+    }
+
+    /// Empty unless this is a worker.
+    package var hostPorts: [IPAddress: Set<PortRange>] { if case .worker(let ports) = self.kind { ports } else { [:] } }
+
     /// The same place in IPv6; nil unless the cluster is dual stack, and for a host without an IPv6 InternalIP.
     ///
     /// Only a worker's device gets an IPv6 address. flanneld would choose the device of a controller that had one.
     package var ipv6: NodeAssignment? {
-        let own: IPAddress? = self.isHost ? self.ipv6Hosts[self.internalIP ?? self.address] : self.address.node?.uniqueLocal.ip
+        let own: IPAddress? =
+            self.isWorker ? self.address.node?.uniqueLocal.ip : self.ipv6Hosts[self.controller?.internalIP ?? self.address]
         guard self.isDualStack, let own else { return nil }
-        var ipv6 = NodeAssignment(
-            address: own, ranges: [IPv6Address.workers], hosts: self.hosts.compactMap { self.ipv6Hosts[$0] })
-        ipv6.fallbacks = self.fallbacks.compactMap { self.ipv6Hosts[$0] }
-        ipv6.controllers = self.controllers.compactMap { self.ipv6Hosts[$0] }
-        ipv6.dialsPeersPrivately = self.dialsPeersPrivately
+        var ipv6 = NodeAssignment(self.ipv6Kind, address: own, ranges: [IPv6Address.workers], hosts: self.inIPv6(self.hosts))
+        ipv6.controllers = self.inIPv6(self.controllers)
         ipv6.clusterPorts = self.clusterPorts
         ipv6.opensPodPorts = self.opensPodPorts
-        for (host, address) in self.ipv6Hosts { ipv6.hostPorts[address] = self.hostPorts[host] }
         return ipv6
+    }
+
+    /// Leaves out the hosts without an IPv6 InternalIP.
+    func inIPv6(_ hosts: [IPAddress]) -> [IPAddress] { hosts.compactMap { self.ipv6Hosts[$0] } }
+
+    private var ipv6Kind: Kind {
+        switch self.kind {
+        case .controller: return .controller(Controller(fallbacks: self.inIPv6(self.fallbacks)))
+        case .ordinaryNode: return .ordinaryNode(fallbacks: self.inIPv6(self.fallbacks))
+        case .worker(let hostPorts):
+            var ports: [IPAddress: Set<PortRange>] = [:]
+            for (host, address) in self.ipv6Hosts { ports[address] = hostPorts[host] }
+            return .worker(hostPorts: ports)
+        }
     }
 }

@@ -6,12 +6,7 @@ import TunnelWire
 
 /// What the cluster and the daemon contribute to a `KernelState`. `HostFacts` has the machine's part.
 package struct NodeInput: Sendable, Equatable {
-    package enum Side: Sendable, Equatable {
-        case server
-        case client(Links)
-    }
-
-    /// How a client reaches its servers.
+    /// How a client reaches its servers. A controller has none.
     package struct Links: Sendable, Equatable {
         /// The servers' addresses and ports, or their names while those are not resolved here.
         package var servers: Set<HostPort>
@@ -40,14 +35,14 @@ package struct NodeInput: Sendable, Equatable {
         }
 
         /// The proxy's addresses, if it runs on this machine or in one of its containers.
-        func localProxies(_ facts: HostFacts) -> [SocketEntry.End] {
+        func localProxies(_ plan: NodePlan) -> [SocketEntry.End] {
             self.proxies.compactMap { proxy in
                 guard let address = proxy.address else { return nil }
-                let interface: UInt32? = facts.networks.interface(onLinkWith: address)
-                let isInContainer: Bool =
-                    interface.map { !facts.networks.uplinks.contains($0) && LANs.isVirtual(facts.interfaceNames[$0] ?? "") }
-                    ?? false
-                let isLocal: Bool = address.isLoopback || facts.networks.has(address) || isInContainer
+                let interface: String? = plan.facts.networks.interface(onLinkWith: address).flatMap {
+                    plan.facts.interfaceNames[$0]
+                }
+                let isInContainer: Bool = interface.map { [.containers, .pods].contains(plan.roles.role(of: $0)) } ?? false
+                let isLocal: Bool = address.isLoopback || plan.facts.networks.has(address) || isInContainer
                 return isLocal ? SocketEntry.End(address: address, port: proxy.port) : nil
             }
         }
@@ -67,25 +62,33 @@ package struct NodeInput: Sendable, Equatable {
     }
 
     var assignment: NodeAssignment
-    var side: Side
+    var learned = LearnedState()
+    var links = Links()
     var intercept = InterceptSettings()
     /// `allow_ports` of this machine's own file.
     var ownPorts: [PortRange] = []
     /// Where its host-network pods listen, if the cluster opens those ports.
     var podPorts: [TransportPort] = []
-    var podRanges = OwnPodRanges()
+    /// `pod_cidrs` of this machine's own file.
+    var statedPodCIDRs: [CIDR] = []
+    /// `interfaces` of this machine's own file.
+    var statedRoles: [InterfacePattern: InterfaceRole] = [:]
     var fallback: Fallback = .onStandby
     /// Where a proxy on this machine has to connect for a link.
     var proxyUpstreams: Set<SocketEntry.End> = []
     /// Whether nftables has the statements for sockets.
     var matchesSockets: Bool = true
+    /// Whether it can look up routes.
+    var matchesRoutes: Bool = true
 
-    var links: Links { if case .client(let links) = self.side { links } else { Links() } }
+    var isController: Bool { self.assignment.controller != nil }
+    var isOrdinaryNode: Bool { self.assignment.isOrdinaryNode }
+    var isWorker: Bool { self.assignment.isWorker }
 
-    /// A Node beside the controllers. Its device leads only to the workers.
-    var isOrdinaryNode: Bool { self.side != .server && self.assignment.isHost }
-    /// A worker that reaches the other Nodes through the device.
-    var isRemote: Bool { self.side != .server && !self.assignment.isHost }
+    var podRanges: OwnPodRanges { OwnPodRanges(podCIDRs: self.learned.podCIDRs, stated: self.statedPodCIDRs) }
+
+    /// A worker's address in each family. Empty on other machines, whose addresses also serve other purposes.
+    var nodeAddresses: [IPAddress] { self.isWorker ? [self.assignment, self.assignment.ipv6].compactMap { $0?.address } : [] }
 
     /// The mark with which nftables sends a worker's packet into the device.
     var deviceMark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }

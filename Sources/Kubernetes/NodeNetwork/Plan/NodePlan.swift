@@ -10,6 +10,7 @@ package struct NodePlan: Sendable {
     /// That of the input, or its counterpart in IPv6.
     let assignment: NodeAssignment
     let facts: HostFacts
+    let roles: InterfaceRoles
     /// `node_cidr`; behind a proxy with fake IPs, only the part that is in use.
     let claimedRanges: [CIDR]
     /// The assignment's `hosts` without virtual Nodes, whose InternalIP is a pod's address.
@@ -20,10 +21,11 @@ package struct NodePlan: Sendable {
     /// Where proxies such as sing-box and Clash take their fake IPs from by default.
     private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
 
-    init(_ input: NodeInput, _ assignment: NodeAssignment, facts: HostFacts) {
+    init(_ input: NodeInput, _ assignment: NodeAssignment, facts: HostFacts, roles: InterfaceRoles) {
         self.input = input
         self.assignment = assignment
         self.facts = facts
+        self.roles = roles
         // Such a proxy answers every name with a fake IP, so all of node_cidr would take half of the internet away.
         let hasFakeIPs: Bool = input.links.addresses.contains(where: RangeSet(assignment.ranges + [Self.fakeIPs]).contains)
         self.claimedRanges = hasFakeIPs && !assignment.usedRanges.isEmpty ? assignment.usedRanges : assignment.ranges
@@ -58,20 +60,27 @@ package struct NodePlan: Sendable {
     /// Flannel and Calico look for the interface that has the InternalIP, and must go on finding an ordinary Node's own. Cilium
     /// instead ignores a device without an address, and would neither masquerade on it nor serve NodePorts.
     var deviceAddress: IPAddress? {
-        guard self.family == .ipv4 else { return self.input.isRemote ? self.assignment.address : nil }
+        guard self.family == .ipv4 else { return self.input.isWorker ? self.assignment.address : nil }
         return self.input.isOrdinaryNode && !self.facts.hasCilium ? nil : self.assignment.address
     }
 
     /// The source of a server's own packets. Calico drops tunnelled packets from any other address than a Node's.
     var source: IPAddress {
-        self.assignment.internalIP.flatMap { self.facts.networks.has($0) ? $0 : nil } ?? self.assignment.address
+        self.assignment.controller?.internalIP.flatMap { self.facts.networks.has($0) ? $0 : nil } ?? self.assignment.address
     }
 
     /// The addresses by which the other Nodes know this one.
-    var ownAddresses: [IPAddress] { ([self.assignment.address, self.source] + self.assignment.aliases).withoutDuplicates() }
+    var ownAddresses: [IPAddress] {
+        ([self.assignment.address, self.source] + (self.assignment.controller?.aliases ?? [])).withoutDuplicates()
+    }
 
     /// What this machine's filter admits besides the usual ports.
     var allowedPorts: [PortRange] { self.input.assignment.clusterPorts + self.input.ownPorts }
+
+    /// The machine's addresses in the networks that it shares with other machines.
+    var lans: LANs {
+        LANs(self.facts.networks) { [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[$0] ?? "")) }
+    }
 
     // MARK: node_cidr
 
@@ -115,7 +124,7 @@ package struct NodePlan: Sendable {
 
     /// A program's connection to a Service must find some route before kube-proxy can rewrite its destination. While the uplink is
     /// down, programs must see that they have none: a socket would keep the node address as its source.
-    var needsLastResort: Bool { self.input.isRemote && self.facts.connectivity == .online && self.facts.defaultRoute != .present }
+    var needsLastResort: Bool { self.input.isWorker && self.facts.connectivity == .online && self.facts.defaultRoute != .present }
 
     /// `rp_filter` drops a reply to a pod unless it finds a route to the source. Behind `unreachable default` it finds one only by
     /// the reply's mark. A rule without a mark would also take connections that come in from a listed address.
@@ -123,7 +132,7 @@ package struct NodePlan: Sendable {
     /// A rival's rule would send the marked replies out by an uplink, unencrypted.
     var marksReplies: Bool {
         let isBlocked: Bool = self.family == .ipv4 && self.facts.defaultRoute == .blocked
-        return self.input.isRemote && isBlocked && !self.facts.otherRules.hasRivalForDeviceMark
+        return self.input.isWorker && isBlocked && !self.facts.otherRules.hasRivalForDeviceMark
     }
 }
 

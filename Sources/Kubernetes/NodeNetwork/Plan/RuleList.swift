@@ -10,7 +10,7 @@ import Support
 ///     92: to 198.19.0.0/16 lookup 17002
 ///     92: from 198.19.0.7 lookup 17002
 ///     92: fwmark 0x1001/0xffffbfff lookup 17002
-///     92: from 0.0.0.0 dport 53 goto 93
+///     92: dport 53 goto 93
 ///     92: from 0.0.0.0 lookup 17002
 ///     92: not iif lo lookup 17002
 ///     93: nop
@@ -40,7 +40,7 @@ struct RuleList {
         lookups += self.plan.claimedRanges.map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.allPorts), destination: $0)
         }
-        if self.plan.input.isRemote {
+        if self.plan.input.isWorker {
             lookups += self.decided(self.tables.allPorts) + self.decided(self.tables.admittedPorts)
             lookups += self.undecided + self.forwarded
         }
@@ -60,7 +60,7 @@ struct RuleList {
         let links = RoutingRule(priority: priority, action: self.skip, mark: self.plan.input.linkMark, mask: .max)
         // Cilium moves the rule of the local table behind these.
         let local = RoutingRule(priority: priority, action: self.skip, destination: CIDR(self.plan.assignment.address))
-        return (self.plan.input.isRemote ? [links] : []) + [local]
+        return (self.plan.input.isWorker ? [links] : []) + [local]
     }
 
     /// For what has the node address or the mark.
@@ -83,23 +83,38 @@ struct RuleList {
         var rules: [RoutingRule] = (self.plan.family == .ipv6 ? Self.ipv6Halves : []).map {
             RoutingRule(priority: self.priorities.lookups, action: self.skip, source: $0, isForOwnPackets: true)
         }
-        // A link may wait for DNS or for a proxy on this machine, and may itself have no mark.
-        var dns: RoutingRule = self.sourceless(self.skip)
-        dns.destinationPorts = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
-        rules.append(dns)
-        for link in self.list.exemptEndpoints {
-            rules += self.rules(self.skip, for: [Traffic(.tcp, link.port...link.port)], to: link.address.map { CIDR($0) })
+        // The rule for a port at every Node names no address, so it must not come before those for `lan_hosts`.
+        let atEveryNode: [TunnelList.Exemption] = self.list.exemptions.filter {
+            if case .nodePort = $0.target { true } else { false }
         }
+        rules += self.list.exemptions.filter { !atEveryNode.contains($0) }.flatMap(self.rules(skipping:))
         for entry in self.list.entries where entry.way == .tunnel && !entry.ranges.isEmpty {
             guard let host = entry.lanHost else { continue }
             rules += self.rules(.lookUp(table: self.tables.listedPorts), for: self.needingSource(entry.traffic), to: host.range)
         }
-        rules += self.list.exemptNodeTraffic.compactMap { $0.ports.flatMap(Self.selector) }.map {
-            RoutingRule(priority: self.priorities.lookups, action: self.skip, transport: .tcp, destinationPorts: $0)
-        }
+        rules += atEveryNode.flatMap(self.rules(skipping:))
         rules += self.inUse(self.tables.allPorts).map { self.sourceless($0) }
         rules += self.inUse(self.tables.admittedPorts).flatMap(self.admittedPorts)
         return rules.withoutDuplicates()
+    }
+
+    private func rules(skipping exemption: TunnelList.Exemption) -> [RoutingRule] {
+        let forAnySource = RoutingRule(priority: self.priorities.lookups, action: self.skip)
+        switch exemption.target {
+        case .dns:
+            var rule: RoutingRule = exemption.senders == .all ? forAnySource : self.sourceless(self.skip)
+            rule.destinationPorts = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
+            return [rule]
+        case .endpoints(let endpoints):
+            return endpoints.flatMap {
+                self.rules(self.skip, for: [Traffic(.tcp, $0.port...$0.port)], to: $0.address.map { CIDR($0) })
+            }
+        case .nodePort(let port):
+            var rule: RoutingRule = forAnySource
+            rule.transport = .tcp
+            rule.destinationPorts = Self.selector(port...port)
+            return rule.destinationPorts == nil ? [] : [rule]
+        }
     }
 
     private func admittedPorts(_ lookUp: RoutingRule.Action) -> [RoutingRule] {

@@ -46,34 +46,66 @@ struct TunnelList: Sendable {
         var lanHost: LANHost? { if case .lanHost(let host) = self.reason { host } else { nil } }
     }
 
+    /// Traffic that keeps the machine's own route although an entry selects it, so that no setting can keep a worker from linking.
+    struct Exemption: Sendable, Equatable {
+        enum Target: Sendable, Equatable {
+            /// A link may wait for DNS. A query for the cluster's DNS has had DNAT, and is not exempt.
+            case dns
+            /// The addresses and ports of the links, as far as an entry has those addresses.
+            case endpoints([HostPort])
+            /// This TCP port at every Node, because a proxy on this machine resolves a server's name by itself.
+            case nodePort(Int)
+        }
+
+        enum Senders: Sendable {
+            case machine
+            /// A proxy on this machine may run in a container.
+            case machineAndContainers
+            case all
+        }
+
+        let target: Target
+        let senders: Senders
+    }
+
     /// A packet belongs in the tunnel if any entry selects it. None is empty.
     let entries: [Entry]
-    /// The addresses and ports of the links, where an entry has that address. The machine's own connections there keep their
-    /// route, so that no setting can keep it from linking.
-    let exemptEndpoints: [HostPort]
-    /// The same at every Node, if a proxy on this machine resolves the servers' names by itself.
-    let exemptNodeTraffic: [Traffic]
-    /// That proxy may run in a container, so the exemptions then cover containers that are not pods.
-    let hasLocalProxy: Bool
+    let exemptions: [Exemption]
 
     init(_ plan: NodePlan) {
         var entries: [Entry] = [Entry(reason: .nodeCIDR, ranges: plan.ranges, selection: .everything)]
-        if plan.input.isRemote { entries += Self.nodes(of: plan) + Self.lanHosts(of: plan) }
+        if plan.input.isWorker { entries += Self.nodes(of: plan) + Self.lanHosts(of: plan) }
         self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }
-        let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
-        let links: NodeInput.Links = plan.input.links
-        let upstreams: [HostPort] = plan.input.proxyUpstreams.compactMap { HostPort(host: .address($0.address), port: $0.port) }
-        self.exemptEndpoints = (links.endpoints + upstreams.sorted { $0.description < $1.description })
-            .filter { $0.address.map(listed.contains) ?? false }
-        self.hasLocalProxy = !links.localProxies(plan.facts).isEmpty
-        let portsOfNames: [Int] = Set(links.servers.filter { $0.address == nil }.map(\.port)).sorted()
-        self.exemptNodeTraffic = self.hasLocalProxy ? portsOfNames.map { Traffic(.tcp, $0...$0) } : []
+        self.exemptions = plan.input.isWorker ? Self.exemptions(from: entries, plan) : []
+    }
+
+    var exemptEndpoints: [HostPort] {
+        self.exemptions.flatMap { if case .endpoints(let endpoints) = $0.target { endpoints } else { [HostPort]() } }
     }
 
     func ranges(_ reason: Reason) -> [CIDR] { self.entries.filter { $0.reason == reason }.flatMap(\.ranges) }
 
     /// The entries for which only conntrack can tell a new connection from a reply to one that came in by the machine's network.
     var steered: [Entry] { self.entries.filter { $0.reason != .nodeCIDR } }
+
+    private static func exemptions(from entries: [Entry], _ plan: NodePlan) -> [Exemption] {
+        // Pods and containers get the machine's resolver, which may be 192.168.1.11 on a controller in another VLAN. Unless a Node
+        // admits that port, the tunnel could only refuse their queries.
+        let isDNSAdmitted: Bool = entries.flatMap(\.traffic).contains { $0.ports?.contains(AdmittedTraffic.dnsPort) ?? false }
+        var exemptions: [Exemption] = [Exemption(target: .dns, senders: isDNSAdmitted ? .machine : .all)]
+
+        let links: NodeInput.Links = plan.input.links
+        let hasLocalProxy: Bool = !links.localProxies(plan).isEmpty
+        let dialers: Exemption.Senders = hasLocalProxy ? .machineAndContainers : .machine
+        let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
+        let upstreams: [HostPort] = plan.input.proxyUpstreams.compactMap { HostPort(host: .address($0.address), port: $0.port) }
+        let endpoints: [HostPort] = (links.endpoints + upstreams.sorted { $0.description < $1.description })
+            .filter { $0.address.map(listed.contains) ?? false }
+        if !endpoints.isEmpty { exemptions.append(Exemption(target: .endpoints(endpoints), senders: dialers)) }
+        guard hasLocalProxy else { return exemptions }
+        let portsOfNames: [Int] = Set(links.servers.filter { $0.address == nil }.map(\.port)).sorted()
+        return exemptions + portsOfNames.map { Exemption(target: .nodePort($0), senders: dialers) }
+    }
 
     private static func nodes(of plan: NodePlan) -> [Entry] {
         let candidates: [IPAddress] = plan.otherNodes
@@ -128,7 +160,7 @@ struct TunnelList: Sendable {
         let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
         guard links.proxies.isEmpty, arePrivate else { return false }
         return plan.facts.linksByDefaultRoute.contains { address, route in
-            network.contains(address) && route == plan.assignment.provenDefaultRoute
+            network.contains(address) && route == plan.input.learned.provenDefaultRoute
         }
     }
 }

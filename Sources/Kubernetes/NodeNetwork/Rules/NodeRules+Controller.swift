@@ -26,7 +26,7 @@ extension NodeRules {
     /// Does what the NAT in front of this machine does for packets from outside.
     mutating func addAliases() {
         let networks: HostNetworks = self.families[0].plan.facts.networks
-        let external: [CIDR] = self.input.assignment.aliases.filter { !networks.has($0) }.map { CIDR($0) }
+        let external: [CIDR] = (self.input.assignment.controller?.aliases ?? []).filter { !networks.has($0) }.map { CIDR($0) }
         guard !external.isEmpty else { return }
         let rule: Ruleset.Rule = [
             .inputInterface(self.device), .destination(in: .init("external", .ipv4, ranges: external)), .redirect,
@@ -44,7 +44,7 @@ extension NodeRules {
 
     /// Each rule matches an entry's addresses and one of its ports. Empty on other machines than a controller.
     var lanHostMatches: [Ruleset.Rule] {
-        guard self.input.side == .server else { return [] }
+        guard self.input.isController else { return [] }
         return self.input.assignment.lanHosts.enumerated().flatMap { index, host in
             let set = Ruleset.NamedSet("lan_host_\(index)", .ipv4, ranges: self.addresses(of: host))
             return Traffic.of(host.ports).map { [.destination(in: set)] + $0.match }

@@ -25,7 +25,7 @@ extension NodeRules {
 
     /// Replies, and all that comes from controllers and ordinary Nodes. A server's device delivers only the packets of workers.
     private var trusted: [Ruleset.Rule] {
-        let hosts: [Ruleset.Rule] = self.input.side == .server ? [] : self.each { [[.source(in: $0.hosts), .accept]] }
+        let hosts: [Ruleset.Rule] = self.input.isController ? [] : self.each { [[.source(in: $0.hosts), .accept]] }
         return [[.established, .accept]] + hosts
     }
 
@@ -60,12 +60,13 @@ extension NodeRules {
 
     /// Servers deliver only packets for Nodes, so another destination comes from DNAT, by netfilter or by a CNI's eBPF.
     private mutating func addForwarding(lanHosts: [Ruleset.Rule]) {
-        var rules: [Ruleset.Rule] = self.neighbourRules + self.detourRules + [self.onlyFromDevice] + self.trusted
+        var rules: [Ruleset.Rule] = self.detourRules + [self.onlyFromDevice] + self.trusted
         rules += self.each { family in [family.hosts, family.nodes].map { [.destination(in: $0), .goto("from_workers")] } }
-        rules += self.outerInterfaces.map { [.outputInterface($0), .goto("not_to_pods")] }
+        rules += self.machineInterfaces.map { [.outputInterface($0), .goto("not_to_pods")] }
         rules += self.each { [[.destination(in: $0.pods), .accept]] }
-        rules += self.lookalikes.map { [.outputInterface($0), .goto("not_to_pods")] }
-        rules += PodInterfaces.patterns.map { [.outputInterface($0), .accept] }
+        rules += self.roles.rules(
+            where: { $0.role == .pods }, wanted: { [[.outputInterface($0), .accept]] },
+            exception: { [[.outputInterface($0), .goto("not_to_pods")]] })
         self.add(.init("forward", .filter, .forward, priority: -10, rules + [[.goto("not_to_pods")]]))
         // A NodePort may lead anywhere, and has kube-proxy's mark. The machine's own port forwarding needs `allow_ports`.
         let service: Ruleset.Rule = [.markBits(.max, mask: NodeInput.kubeProxyMark), .goto("original_ports")]
@@ -74,22 +75,6 @@ extension NodeRules {
         }
         // That holds even if it leads to one of `lan_hosts`.
         self.add(.init("not_to_pods", rewritten + [[.destinationNAT, Self.refuse]] + lanHosts + [[Self.refuse]]))
-    }
-
-    /// A neighbour that routes through a client's machine would be masqueraded as the worker. It may only use Services.
-    /// Every packet is checked, because a connection may have begun just before its interface was known as an uplink.
-    private var neighbourRules: [Ruleset.Rule] {
-        guard self.input.side != .server else { return [] }
-        let notForServices: [Ruleset.Rule] = [[.fromInitiator, .noDestinationNAT], [.untracked]]
-        let toNodes: [Ruleset.Rule] = [[.outputInterface(self.device)]] + self.families.compactMap(\.byFallbackRoute)
-        // A caller in a connected subnet may be a front in the worker's own LAN, and so counts only without an uplink.
-        let facts: HostFacts = self.families[0].plan.facts
-        let mayBeFront: Bool = self.input.links.callers.contains { facts.networks.interface(onLinkWith: $0) != nil }
-        let closesCallers: Bool = self.outerInterfaces.isEmpty || !mayBeFront
-        let interfaces: [String] = Set(self.outerInterfaces + (closesCallers ? facts.callerInterfaces : [])).sorted()
-        return interfaces.flatMap { interface in
-            toNodes.flatMap { way in notForServices.map { way + [.inputInterface(interface)] + $0 + [.drop] } }
-        }
     }
 
     private mutating func addRefusal() {

@@ -23,8 +23,8 @@ extension NodeRules {
         for family in self.families {
             rules += self.fallbackRules(family)
             rules.append([.destination(in: family.nodes), Self.leak])
-            if self.input.isRemote { rules += self.workerRules(family) }
-            if self.input.side == .server { rules += self.controllerRules(family) }
+            if self.input.isWorker { rules += self.workerRules(family) }
+            if self.input.isController { rules += self.controllerRules(family) }
         }
         if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
         self.add(.init("guard", .filter, .postrouting, priority: 0, rules))
@@ -48,14 +48,15 @@ extension NodeRules {
         // A CNI may announce an address that no server knows.
         var rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { [.source(in: family.own)] + $0.match + [Self.leak] }
         // A CNI may also send from another address than the node address.
-        for (index, sender) in family.plan.facts.vxlanSenders.enumerated() where sender.address != family.plan.assignment.address
-        {
-            let source = Ruleset.NamedSet("vxlan_source_\(index)", family.family, ranges: [CIDR(sender.address)])
-            rules.append([.source(in: source)] + Traffic(.udp, sender.port...sender.port).match + [Self.leak])
+        for (index, device) in family.plan.facts.tunnelDevices.enumerated() where self.roles.role(of: device.name) == .pods {
+            guard let address = device.source, AddressFamily(address) == family.family, address != family.plan.assignment.address
+            else { continue }
+            let source = Ruleset.NamedSet("vxlan_source_\(index)", family.family, ranges: [CIDR(address)])
+            rules.append([.source(in: source)] + device.traffic.match + [Self.leak])
         }
         // A connection that began in the tunnel may have outlived its entry. At its first packet, NAT may yet choose another source.
         let afterFirstPacket: [Ruleset.Rule] = [[.confirmed], [.transport(.tcp), .tcpAcknowledgement]]
-        for interface in self.outerInterfaces {
+        for interface in self.machineInterfaces {
             rules += afterFirstPacket.map {
                 [.outputInterface(interface), .answeredAt(family.own, isReply: false)] + $0 + [Self.leak]
             }
@@ -63,7 +64,9 @@ extension NodeRules {
         rules += Self.exemptions(for: family.list.clearPaths(family.plan.facts), family.family)
         // `listed` would replace the mark by which a CNI tells a pod's caller.
         if let kept = family.ownRoutes {
-            rules += PodInterfaces.patterns.map { [.outputInterface($0), .destination(in: kept), .return] }
+            rules += self.roles.rules(
+                where: { $0.role == .pods }, wanted: { [[.outputInterface($0), .destination(in: kept), .return]] },
+                exception: { _ in [] })
         }
         let isListed = Statement.destination(in: family.listed)
         return rules + [[isListed, .jump("listed")], [isListed, self.isMarked, Self.leak]]
@@ -106,12 +109,9 @@ extension NodeRules {
             return [[.outputBridge, .ownPacket, .sourceOutside(local), .return]]
         }
         // A packet for a pod stays on this machine, or passes the guard again inside the overlay.
-        let tunnels: [String] = self.families.flatMap(\.plan.facts.otherRules.overlayInterfaces).filter {
-            !PodInterfaces.includes($0)
-        }
-        rules += Set(tunnels).subtracting(self.outerInterfaces).sorted().map { [.outputInterface($0), .return] }
-        rules += self.lookalikes.flatMap { name in dropping.map { [.outputInterface(name)] + $0 } }
-        rules += PodInterfaces.patterns.map { [.outputInterface($0), .return] }
+        rules += self.roles.rules(
+            where: { $0.role == .pods }, wanted: { [[.outputInterface($0), .return]] },
+            exception: { name in dropping.map { [.outputInterface(name)] + $0 } })
         self.add(.init("leak", rules + dropping))
     }
 }

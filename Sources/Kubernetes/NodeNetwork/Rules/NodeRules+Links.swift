@@ -12,7 +12,7 @@ extension NodeRules {
     private var isLink: Statement { self.input.matchesSockets ? .socketMark(self.input.linkMark) : .mark(self.input.linkMark) }
 
     /// An ordinary Node reaches the controllers' pods without the tunnel.
-    private var exemptsLinksFromServices: Bool { self.input.matchesSockets && self.input.isRemote }
+    private var exemptsLinksFromServices: Bool { self.input.matchesSockets && self.input.isWorker }
 
     mutating func addLinkRules() {
         guard self.input.matchesSockets else { return }
@@ -30,9 +30,10 @@ extension NodeRules {
         self.add(.init("captured_link", learning))
         self.add(.init("link_nat", .nat, .output, priority: -110, exempting))
         // Another program's DNAT than kube-proxy's shows only by the new route.
-        var routes: [Ruleset.Rule] = self.lookalikes.map { [.outputInterface($0), .return] }
-        routes += ([self.device] + PodInterfaces.overlays).map { [.outputInterface($0), Self.capture] }
-        self.add(.init("rewritten_link", routes))
+        let overlays: [Ruleset.Rule] = self.roles.rules(
+            where: \.mayLeadToOtherNodes, wanted: { [[.outputInterface($0), Self.capture]] },
+            exception: { [[.outputInterface($0), .return]] })
+        self.add(.init("rewritten_link", [[.outputInterface(self.device), Self.capture]] + overlays))
     }
 
     /// For the hook `output`, after DNAT. No link passes them.
@@ -51,7 +52,7 @@ extension NodeRules {
 
     /// The guard's first rules. No link passes them.
     var linkGuardRules: [Ruleset.Rule] {
-        guard self.input.isRemote else { return [] }
+        guard self.input.isWorker else { return [] }
         let hasMark = Statement.mark(self.input.linkMark)
         let rewritten: Ruleset.Rule = [hasMark, .unanswered, .destinationNAT, .goto("rewritten_link")]
         return (self.exemptsLinksFromServices ? [rewritten] : []) + [[hasMark, .return]]

@@ -5,11 +5,6 @@ import Settings
 /// The rules that decide what enters a worker's device, where the routing rules cannot: a pod's connection, one to a Service, whose
 /// source was chosen for the ClusterIP, and a datagram.
 extension NodeRules {
-    /// How Docker, Podman, nerdctl, LXC and libvirt name theirs. A proxy on the worker may run behind one.
-    private static let containerBridges: [String] = [
-        "docker*", "br-*", "podman*", "cni-podman*", "nerdctl*", "lxcbr*", "lxdbr*", "virbr*",
-    ]
-
     /// The ICMPv6 types from router solicitation to redirect. Unlike ARP, they pass netfilter, and belong to the LAN all the same.
     private static let neighbourDiscovery: Ruleset.Rule = [.transport(.icmpv6), .transportField(offset: 0, length: 1, 133...137)]
 
@@ -36,8 +31,9 @@ extension NodeRules {
     private func publishedPortRules(_ family: Family) -> [Ruleset.Rule] {
         let facts: HostFacts = family.plan.facts
         let isCaptured: Bool = !family.list.ranges(.unreachableNodes).isEmpty
-        guard isCaptured, !facts.outerAddresses.isEmpty, facts.otherRules.rivalForLinkMark == nil else { return [] }
-        let called = Statement.answeredAt(.init("outer", family.family, ranges: facts.outerAddresses), isReply: true)
+        let own: [CIDR] = self.machineInterfaces.flatMap(facts.addresses(of:)).map { CIDR($0) }.sorted(by: CIDR.precedes)
+        guard isCaptured, !own.isEmpty, facts.otherRules.rivalForLinkMark == nil else { return [] }
+        let called = Statement.answeredAt(.init("outer", family.family, ranges: own), isReply: true)
         return [[.destination(in: family.hosts), called, .mark(0), .setMark(self.input.linkMark), .return]]
     }
 
@@ -53,10 +49,10 @@ extension NodeRules {
         rules.append([.ownPacket, .transport(.tcp), .tcpAcknowledgement, .return])
         self.add(.init("listed", rules + [[.goto("listed_new")]]))
 
-        rules = self.linksDependencies.map { $0 + [.return] }
+        rules = self.each(self.exempt).map { $0 + [.return] }
         if self.families.contains(where: { $0.family == .ipv6 }) { rules.append(Self.neighbourDiscovery + [.return]) }
         // A neighbour that routes through this machine keeps its way, because it may use only Services.
-        for interface in self.outerInterfaces {
+        for interface in self.roles.names(.outside) {
             rules += Statement.withoutDNAT.map { [.inputInterface(interface), $0, .return] }
         }
         rules += self.each { Self.matches(of: $0) { $0.way == .tunnel } }.map { $0 + belongs }
@@ -71,23 +67,28 @@ extension NodeRules {
         }
     }
 
-    /// The counterpart of the routing rules that exempt DNS and the links' addresses. A query for the cluster's DNS is not exempt.
-    private var linksDependencies: [Ruleset.Rule] {
-        let dns: ClosedRange<Int> = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
-        var rules: [Ruleset.Rule] = [Traffic(.udp, dns), Traffic(.tcp, dns)].flatMap { query in
-            Statement.withoutDNAT.map { [.ownPacket] + query.match + [$0] }
+    /// Each rule matches a part of the list's exemptions.
+    private func exempt(_ family: Family) -> [Ruleset.Rule] {
+        family.list.exemptions.flatMap { exemption in
+            let origins: [Ruleset.Rule] =
+                switch exemption.senders {
+                case .machine: [[.ownPacket]]
+                case .machineAndContainers: [[.ownPacket]] + self.roles.names(.containers).map { [.inputInterface($0)] }
+                case .all: [[]]
+                }
+            return origins.flatMap { origin in Self.matches(of: exemption.target, family).map { origin + $0 } }
         }
-        for family in self.families {
-            let bridges: [String] = family.list.hasLocalProxy ? Self.containerBridges : []
-            var exemptions: [Ruleset.Rule] = family.list.exemptNodeTraffic.flatMap { traffic in
-                Statement.withoutDNAT.map { [.destination(in: family.hosts)] + traffic.match + [$0] }
-            }
-            if let endpoint = family.toLinkEndpoint { exemptions.append(endpoint) }
-            for origin: Statement in [.ownPacket] + bridges.map({ .inputInterface($0) }) {
-                rules += exemptions.map { $0 + [origin] }
-            }
+    }
+
+    private static func matches(of target: TunnelList.Exemption.Target, _ family: Family) -> [Ruleset.Rule] {
+        func unrewritten(_ match: Ruleset.Rule) -> [Ruleset.Rule] { Statement.withoutDNAT.map { match + [$0] } }
+        switch target {
+        case .dns:
+            let port: ClosedRange<Int> = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
+            return [Traffic(.udp, port), Traffic(.tcp, port)].flatMap { unrewritten([.family(family.family)] + $0.match) }
+        case .endpoints: return family.toLinkEndpoint.map { [$0] } ?? []
+        case .nodePort(let port): return unrewritten([.destination(in: family.hosts)] + Traffic(.tcp, port...port).match)
         }
-        return rules
     }
 
     /// firewalld's `IPv6_rpfilter` asks the routing rules for the way back, at priority 10. By then NAT may have replaced the node

@@ -52,7 +52,7 @@ struct NodeRules {
             self.own = .init("own", family, ranges: state.plan.ownAddresses.map { CIDR($0) })
             self.hosts = .init("hosts", family, ranges: state.plan.machines.map { CIDR($0) })
             self.nodes = .init("nodes", family, ranges: state.list.ranges(.nodeCIDR))
-            self.pods = .init("pods", family, ranges: state.plan.knownPodRanges)
+            self.pods = .init("pods", family, ranges: state.plan.input.podRanges.known(on: state.plan.facts))
             // The other entries for Nodes repeat addresses of `allNodes`.
             let distinct: [TunnelList.Entry] = state.list.steered.filter {
                 $0.reason != .someNodes && $0.reason != .unreachableNodes
@@ -72,18 +72,19 @@ struct NodeRules {
     init(_ input: NodeInput, _ families: [KernelState.Family]) {
         self.input = input
         self.families = families.map(Family.init)
+        self.addEntry()
         self.addFilter()
         self.addSourceNAT()
         self.addAnnouncedAddresses()
         self.addGuard()
-        if input.side == .server {
+        if input.isController {
             self.addUntrackedPaths()
             self.addAliases()
             self.addGateway()
         } else {
             self.addLinkRules()
         }
-        if input.isRemote {
+        if input.isWorker {
             self.addSteering()
             self.addLastResort()
         }
@@ -99,13 +100,10 @@ struct NodeRules {
 
     func each(_ rules: (Family) -> [Ruleset.Rule]) -> [Ruleset.Rule] { self.families.flatMap(rules) }
 
-    /// An ordinary Node's LAN counts even without a router.
-    var outerInterfaces: [String] {
-        let names: [String] = self.families.flatMap(\.plan.facts.outerInterfaces) + self.families.compactMap(\.fallbackInterface)
-        return Set(names).sorted()
-    }
+    var roles: InterfaceRoles { self.families[0].plan.roles }
 
-    var lookalikes: [String] { self.families[0].plan.facts.interfaceNames.values.filter(PodInterfaces.isLookalike).sorted() }
+    /// The interfaces that lead to other machines, rather than to pods or containers.
+    var machineInterfaces: [String] { self.roles.names(.lan, .outside) }
 
     /// No other source than this machine's would get a reply.
     private mutating func addSourceNAT() {
@@ -120,9 +118,9 @@ struct NodeRules {
             }
             late += self.fallbackSourceNAT(family)
         }
-        if self.input.isRemote {
+        if self.input.isWorker {
             // A UDP socket that was connected by the route of last resort keeps the node address when the real route comes.
-            for interface in self.outerInterfaces {
+            for interface in self.machineInterfaces {
                 late += self.each { [[.outputInterface(interface), .source(in: $0.own), .transport(.udp), .masquerade]] }
             }
         }

@@ -51,7 +51,7 @@ enum NodeNetworkDiagnosis {
     private static func problem(of row: RouteRow) -> Finding? {
         guard let reason = row.reason else { return nil }
         guard let worker = row.client else {
-            let isCount: Bool = row.via == .filter || row.via == .guard
+            let isCount: Bool = row.via == .filter || row.via == .guard || row.via == .interface
             return Finding(.nodes, row.state == .ok || isCount || row.isIPv6 ? .warning : .fault, about: row.destination, reason)
         }
         guard row.state == .ok else { return Finding(.nodes, .warning, about: worker, reason) }

@@ -34,7 +34,8 @@ struct NodeNetworkProbe {
         facts.isK3s = access("/var/lib/rancher/k3s/agent", F_OK) == 0
         facts.isForwarding = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward")?.first != "0"
         guard self.daemon.role == .client else {
-            facts.internalIP = NodeAssignmentFile(directory: self.stateDirectory).load()?.internalIP
+            facts.internalIP =
+                NodeAssignmentFile(directory: self.stateDirectory).load(as: .server)?.assignment.controller?.internalIP
             return facts
         }
         facts.kubelet = RunningKubelet.find()

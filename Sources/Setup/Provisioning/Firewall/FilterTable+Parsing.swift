@@ -1,14 +1,14 @@
 extension FilterTable {
     private static let iptablesFields: [String: Field] = [
         "-i": .input, "-o": .output, "-p": .transport, "--dport": .port, "--dports": .port, "--mark": .mark, "--state": .state,
-        "--ctstate": .state,
+        "--ctstate": .state, "-s": .source, "--match-set": .source,
     ]
     private static let nftFields: [String: Field] = [
         "iif": .input, "iifname": .input, "oif": .output, "oifname": .output, "meta l4proto": .transport,
         "ip protocol": .transport,
         "tcp dport": .port, "udp dport": .port, "th dport": .port, "meta mark": .mark, "ct state": .state,
         "meta nfproto": .family,
-        "meta protocol": .family,
+        "meta protocol": .family, "ip saddr": .source,
     ]
 
     /// Parses the output of `iptables-save -t filter`.
@@ -35,6 +35,7 @@ extension FilterTable {
             switch option {
             case "!": break
             case "-m", "--comment": _ = rest.popFirst()
+            case "src": break
             case "-g": rule.verdict = rest.first.map(Verdict.goto)
             case "-j": rule.verdict = rest.first.map { Self.verdict($0.lowercased()) ?? .jump($0) }
             default:

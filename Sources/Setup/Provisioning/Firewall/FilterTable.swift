@@ -11,10 +11,12 @@ struct FilterTable {
         var transport: String = "tcp"
         var port: Int
         var mark: UInt32 = 0
+        /// Whether its source is one that no rule names. Otherwise the source is unknown.
+        var isFromStranger: Bool = false
     }
 
     enum Field {
-        case input, output, transport, port, mark, state, family, unknown
+        case input, output, transport, port, mark, state, family, source, unknown
     }
 
     struct Condition {
@@ -110,6 +112,7 @@ struct FilterTable {
 extension FilterTable.Condition {
     /// Nil if it cannot be told.
     fileprivate func matches(_ packet: FilterTable.Packet) -> Bool? {
+        if self.field == .source, packet.isFromStranger { return self.isNegated }
         let results: [Bool?] = self.values.map { $0.hasPrefix("@") ? nil : self.matches(packet, $0) }
         if results.contains(true) { return !self.isNegated }
         return results.isEmpty || results.contains(nil) ? nil : self.isNegated
@@ -130,7 +133,7 @@ extension FilterTable.Condition {
         case .mark:
             let numbers: [UInt32] = value.split(separator: "/").compactMap { UInt32($0.trimmingPrefix("0x"), radix: 16) }
             return numbers.first.map { packet.mark & (numbers.dropFirst().first ?? .max) == $0 }
-        case .unknown: return nil
+        case .source, .unknown: return nil
         }
     }
 }

@@ -26,19 +26,40 @@ package enum PlainFirewall {
     /// - Parameter uplink: the interface on which links arrive.
     package static func blocks(of needs: FirewallNeeds, uplink: String?) async -> [Block] {
         guard needs != FirewallNeeds() else { return [] }
+        let (iptables, nft): (String, String) = await Self.listings()
+        return Self.blocks(of: needs, uplink: uplink, iptables: iptables, nft: nft)
+    }
+
+    /// Whether no rule keeps an unknown machine from the port. Needs root.
+    package static func admitsStrangers(toUDPPort port: Int, on interface: String) async -> Bool {
+        let (iptables, nft): (String, String) = await Self.listings()
+        return Self.admitsStrangers(toUDPPort: port, on: interface, iptables: iptables, nft: nft)
+    }
+
+    static func admitsStrangers(toUDPPort port: Int, on interface: String, iptables text: String, nft: String) -> Bool {
+        let iptables = FilterTable(iptables: text)
+        let packet = FilterTable.Packet(input: interface, transport: "udp", port: port, isFromStranger: true)
+        return ([iptables] + Self.tables(nft: nft, besides: iptables)).allSatisfy { $0.block(of: packet) == nil }
+    }
+
+    private static func listings() async -> (iptables: String, nft: String) {
         // Either program may be missing.
         async let iptables = try? Subprocess.output(of: ["iptables-save", "-t", "filter"], timeout: .seconds(10))
         async let nft = try? Subprocess.output(of: ["nft", "--stateless", "--terse", "list", "ruleset"], timeout: .seconds(10))
-        return await Self.blocks(of: needs, uplink: uplink, iptables: iptables ?? "", nft: nft ?? "")
+        return await (iptables ?? "", nft ?? "")
+    }
+
+    /// nft also lists the table of iptables-nft, but cannot show all of its matches.
+    private static func tables(nft: String, besides iptables: FilterTable) -> [FilterTable] {
+        FilterTable.tables(nft: nft).filter {
+            !$0.name.hasPrefix("inet gotunnel")
+                && ($0.name != iptables.name || !iptables.chains.values.contains { !$0.rules.isEmpty })
+        }
     }
 
     static func blocks(of needs: FirewallNeeds, uplink: String?, iptables text: String, nft: String) -> [Block] {
         let iptables = FilterTable(iptables: text)
-        // nft also lists the table of iptables-nft, but cannot show all of its matches.
-        let others = FilterTable.tables(nft: nft).filter {
-            !$0.name.hasPrefix("inet gotunnel")
-                && ($0.name != iptables.name || !iptables.chains.values.contains { !$0.rules.isEmpty })
-        }
+        let others: [FilterTable] = Self.tables(nft: nft, besides: iptables)
         let blocks: [Block] = Self.traffic(of: needs, uplink: uplink).compactMap { need in
             Self.block(of: need, in: iptables, isIptables: true)
                 ?? others.lazy.compactMap { Self.block(of: need, in: $0, isIptables: false) }.first

@@ -1,0 +1,127 @@
+import Addresses
+import Netlink
+import Settings
+import Support
+
+/// The one answer to "where does this interface lead?", for both address families. Pure.
+///
+/// In doubt an interface is outside. If that is wrong, as for `eth1` with a NAS behind it, the NAS's connections into the cluster
+/// are dropped, and `gotunnelctl routes` names the key that admits them. The opposite mistake would open the cluster in silence.
+struct InterfaceRoles: Sendable, Equatable {
+    /// Why an interface has its role. The first case that applies decides.
+    enum Reason: Sendable, Equatable {
+        /// `kubernetes.interfaces` lists it.
+        case stated
+        case cni(KnownInterface.Owner)
+        /// A default route or a gateway is there. That outweighs the name of a container bridge: behind `docker0`, a VPN in a
+        /// container leads to other people's machines.
+        case router
+        case runtime(KnownInterface.Owner)
+        /// The interface has a part of this Node's pod range, as the bridge of an unknown CNI does.
+        case podRange
+        /// The interface encapsulates for other Nodes, as the overlay of an unknown CNI does.
+        case overlay
+        /// See `InheritedLANs`.
+        case inherited
+        case unknown
+    }
+
+    struct Entry: Sendable, Equatable {
+        let name: String
+        let role: InterfaceRole
+        let reason: Reason
+        /// Whether it has an address or a router. A bridge's ports and a pod's veth have neither.
+        let isConnected: Bool
+    }
+
+    /// What nftables needs to know of the interfaces that match a pattern.
+    struct Match: Sendable, Equatable {
+        let pattern: InterfacePattern
+        let role: InterfaceRole
+        /// Only the table of names can tell that a CNI's interface leads to no other Node.
+        let mayLeadToOtherNodes: Bool
+    }
+
+    /// Sorted by name, without loopback and the device. A router's interface stays while the machine is offline.
+    let entries: [Entry]
+    /// The first that matches a name gives its role, and without one it is outside. The CNIs' patterns are always there, so a new
+    /// pod needs no new rule, and an overlay is closed from its first packet on.
+    private let matches: [Match]
+
+    /// - Parameter facts: of each family; IPv4 comes first.
+    init(_ input: NodeInput, _ facts: [HostFacts]) {
+        let stated: [Match] = input.statedRoles.sorted { InterfacePattern.isMoreSpecific($0.key, than: $1.key) }.map {
+            Match(pattern: $0, role: $1, mayLeadToOtherNodes: $1 == .pods)
+        }
+        let routers = Set(facts.flatMap(\.routerInterfaces))
+        let withPodRange = Set(facts.flatMap(input.podRanges.interfaces))
+        let overlays = Set(facts.flatMap { $0.interfacesToNodes(from: input.nodeAddresses) })
+        func classify(_ name: String) -> (InterfaceRole, Reason) {
+            let known: KnownInterface? = KnownInterface.named(name)
+            if let match = stated.first(where: { $0.pattern.matches(name) }) { return (match.role, .stated) }
+            if let known, known.purpose != .containers { return (.pods, .cni(known.owner)) }
+            if routers.contains(name) { return (.outside, .router) }
+            if let known { return (.containers, .runtime(known.owner)) }
+            if withPodRange.contains(name) { return (.pods, .podRange) }
+            if overlays.contains(name) { return (.pods, .overlay) }
+            if input.learned.inheritedLANs?.contains(name) ?? false { return (.lan, .inherited) }
+            return (.outside, .unknown)
+        }
+
+        let connected: Set<String> = routers.union(facts[0].addresses.compactMap { facts[0].interfaceNames[$0.interface] })
+        let names: Set<String> = connected.union(facts[0].interfaceNames.values).subtracting([
+            "lo", NodeNetworkSettings.interface,
+        ])
+        self.entries = names.sorted().map { name in
+            let (role, reason): (InterfaceRole, Reason) = classify(name)
+            return Entry(name: name, role: role, reason: reason, isConnected: connected.contains(name))
+        }
+        let ofCNIs: [Match] = KnownInterface.ofPods.map {
+            Match(pattern: $0.pattern, role: .pods, mayLeadToOtherNodes: $0.purpose == .overlay)
+        }
+        self.matches = stated + self.entries.compactMap(Self.match) + ofCNIs
+    }
+
+    /// Nil if a pattern gives the same role.
+    private static func match(for entry: Entry) -> Match? {
+        switch entry.reason {
+        case .stated, .cni: return nil
+        default: return Match(pattern: InterfacePattern(entry.name), role: entry.role, mayLeadToOtherNodes: entry.role == .pods)
+        }
+    }
+
+    func role(of name: String) -> InterfaceRole { self.matches.first { $0.pattern.matches(name) }?.role ?? .outside }
+
+    /// The connected interfaces that have one of these roles. Sorted.
+    func names(_ roles: InterfaceRole...) -> [String] {
+        self.entries.filter { $0.isConnected && roles.contains($0.role) }.map(\.name)
+    }
+
+    /// Returns rules that tell the wanted interfaces from all others, including those that appear later.
+    /// - Parameters:
+    ///   - wanted: makes the rules for a pattern of wanted interfaces.
+    ///   - exception: makes those for one that a later pattern would take by mistake, as `tun-*` takes a VPN's `tun-de`.
+    func rules(
+        where isWanted: (Match) -> Bool, wanted: (String) -> [Ruleset.Rule], exception: (String) -> [Ruleset.Rule]
+    ) -> [Ruleset.Rule] {
+        self.matches.enumerated().flatMap { index, match -> [Ruleset.Rule] in
+            if isWanted(match) { return wanted("\(match.pattern)") }
+            let isException: Bool = self.matches[index...].contains { isWanted($0) && $0.pattern.overlaps(match.pattern) }
+            return isException ? exception("\(match.pattern)") : []
+        }
+    }
+}
+
+extension InterfaceRoles.Reason: CustomStringConvertible {
+    var description: String {
+        switch self {
+        case .stated: "listed in kubernetes.interfaces"
+        case .cni(let owner), .runtime(let owner): owner.rawValue
+        case .router: "has a router"
+        case .podRange: "has the pods' range"
+        case .overlay: "leads to other Nodes"
+        case .inherited: "kept from before version 0.8.0"
+        case .unknown: "not listed"
+        }
+    }
+}

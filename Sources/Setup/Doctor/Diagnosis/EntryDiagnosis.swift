@@ -1,0 +1,31 @@
+import Addresses
+import AdminModel
+import Settings
+
+/// The part of the check `nodes` that says who can enter the cluster through this machine.
+enum EntryDiagnosis {
+    /// A machine may have a bridge for each of many Compose projects.
+    private static let nameLimit: Int = 6
+
+    static func roles(_ interfaces: [InterfaceStatus]) -> [Finding] {
+        let groups: [String] = InterfaceRole.allCases.reversed().compactMap { role in
+            let members: [InterfaceStatus] = interfaces.filter { $0.role == role.rawValue }
+            guard !members.isEmpty else { return nil }
+            let named: String = members.prefix(Self.nameLimit).map { "\($0.name) (\($0.reason))" }.joined(separator: ", ")
+            return "\(role): \(named)" + (members.count > Self.nameLimit ? " and \(members.count - Self.nameLimit) more" : "")
+        }
+        return groups.isEmpty ? [] : [Finding(.nodes, .ok, about: "interfaces", groups.joined(separator: "; "))]
+    }
+
+    static func findings(_ ports: [OpenOverlayPort]) -> [Finding] {
+        ports.map { open in
+            Finding(
+                .nodes, .warning, about: "UDP \(open.port) at \(open.address)",
+                "no firewall rule on this machine closes the port of \(open.device), so a stranger can send packets to every pod "
+                    + "and Node",
+                remedy:
+                    "admit it on \(open.interface) only from the other controllers and ordinary Nodes, unless the hoster's "
+                    + "firewall does; workers do not need it there")
+        }
+    }
+}

@@ -1,0 +1,47 @@
+import Addresses
+import AdminModel
+import Netlink
+import Provisioning
+import Settings
+
+/// The port of a CNI's device, at a public address from which this machine's firewall lets anyone reach it.
+struct OpenOverlayPort: Sendable {
+    let device: String
+    let port: Int
+    let interface: String
+    let address: IPAddress
+}
+
+/// Looks whether a controller's overlay is open to the internet. Its daemon cannot close that port, as a worker's does: the other
+/// Nodes need it, even those that join while the daemon is down.
+enum OverlayPortProbe {
+    /// Needs root. It reads the rules, because no packet can be sent from outside. `FilterTable` knows only those for IPv4.
+    static func openPorts(_ roles: [InterfaceStatus]) async -> [OpenOverlayPort] {
+        // What cannot be read gives no finding.
+        guard let interfaces = try? Interface.all(), let addresses = try? HostNetworks.readAddresses() else { return [] }
+        func role(of interface: Interface) -> InterfaceRole? {
+            roles.first { $0.name == interface.name }.flatMap { InterfaceRole(rawValue: $0.role) }
+        }
+        // flannel's device for IPv6 does not listen on IPv4.
+        let devices: [Interface] = interfaces.filter {
+            (role(of: $0) == .pods || KnownInterface.leadsToPods($0.name)) && !($0.vxlanSource?.isIPv6 ?? false)
+        }
+        var open: [OpenOverlayPort] = []
+        for interface in interfaces where role(of: interface) == .outside {
+            let own: [IPAddress] = addresses.filter { $0.interface == interface.index }.map(\.address)
+            guard let address = own.filter(Self.isPublicIPv4).min(by: { $0.description < $1.description }) else { continue }
+            for device in devices {
+                guard let port = device.tunnelPort, await PlainFirewall.admitsStrangers(toUDPPort: port, on: interface.name)
+                else {
+                    continue
+                }
+                open.append(OpenOverlayPort(device: device.name, port: port, interface: interface.name, address: address))
+            }
+        }
+        return open
+    }
+
+    private static func isPublicIPv4(_ address: IPAddress) -> Bool {
+        !address.isIPv6 && address.isRoutable && !address.isPrivate && !CIDR.sharedAddresses.contains(address)
+    }
+}
