@@ -4,8 +4,8 @@ import re
 import secrets
 import socket
 import threading
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from . import commands
@@ -44,11 +44,24 @@ def kernel_state(host: str) -> str:
     return run(host, "ip -4 route show table all", "ip -4 rule") + ruleset(host) + lasting
 
 
-def count_packets(place: str, hook: str, match: str, family: str = "ip") -> Callable[[], int]:
-    """Counts the packets that match at this nftables hook from now on. Returns what reads the count."""
-    table = f"{family} count{secrets.token_hex(4)}"
+def _add_counter(place: str, table: str, hook: str, match: str) -> Callable[[], int]:
     run(place, f"nft table {table} {{ chain count {{ type filter hook {hook} priority -450 ; {match} counter ; }} ; }}")
     return lambda: int(re.findall(r"counter packets (\d+)", run(place, f"nft list table {table}"))[0])
+
+
+def count_packets(place: str, hook: str, match: str, family: str = "ip") -> Callable[[], int]:
+    """Counts the packets that match at this nftables hook from now on. Returns what reads the count."""
+    return _add_counter(place, f"{family} count{secrets.token_hex(4)}", hook, match)
+
+
+@contextmanager
+def counting(place: str, hook: str, match: str, family: str = "ip") -> Iterator[Callable[[], int]]:
+    """As `count_packets`, but its table goes with the block."""
+    table = f"{family} count{secrets.token_hex(4)}"
+    try:
+        yield _add_counter(place, table, hook, match)
+    finally:
+        run(place, f"nft delete table {table}")
 
 
 def serve(place: str, port: int) -> None:

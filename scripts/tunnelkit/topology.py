@@ -28,7 +28,8 @@ class Topology:
         self.ipv6_addresses: dict[str, str] = {}
         self._within, self._root = within, root
         self._namespaces: dict[str, Path] = {}
-        self._lans: set[tuple[str, str]] = set()
+        self._bridges: dict[tuple[str, str], str] = {}
+        """The name of each bridge, by its router and by the name that `lan_of` gives it."""
 
     def namespace(self, name: str) -> Path:
         if name not in self._namespaces:
@@ -54,10 +55,9 @@ class Topology:
     def ip(self, name: str, *lines: str) -> None:
         run(*self.launcher(name), "ip", "-batch", "-", input="".join(f"{line}\n" for line in lines))
 
-    def lan(self, router: str, gateway: str) -> None:
+    def lan(self, router: str, gateway: str, bridge: str = "") -> None:
         """A bridge for the /24 around the router's address `gateway`."""
-        bridge = lan_of(gateway)
-        self._lans.add((router, bridge))
+        bridge = self._bridges[router, lan_of(gateway)] = bridge or lan_of(gateway)
         self.ip(router, f"link add {bridge} up address 02:00:00:00:00:01 type bridge", f"address add {gateway}/24 dev {bridge}")
 
     def host(self, name: str, address: str, router: str = INTERNET, gateway: int = 1, ipv6: str = "") -> None:
@@ -65,9 +65,10 @@ class Topology:
 
         The router's port has the host's name. `ipv6` is in a /64, in which the router has ::1.
         """
-        bridge, via = lan_of(address), f"{address.rpartition('.')[0]}.{gateway}"
-        if (router, bridge) not in self._lans:
+        via = f"{address.rpartition('.')[0]}.{gateway}"
+        if (router, lan_of(address)) not in self._bridges:
             self.lan(router, via)
+        bridge = self._bridges[router, lan_of(address)]
         if name in self.addresses:
             # A machine that boots again. The kernel may not have removed its old namespace yet.
             attempt(*self.launcher(router), "ip", "link", "delete", "dev", name)
@@ -83,7 +84,8 @@ class Topology:
         """For a host that is plugged in already. If the router is a site's, its uplink gets a route to the /64, without NAT."""
         network = ip_interface(f"{address}/64").network
         self.ipv6_addresses[name] = address
-        self.ip(router, f"address replace {network[1]}/64 dev {lan_of(self.addresses[name])} nodad")
+        bridge = lan_of(self.addresses[name])
+        self.ip(router, f"address replace {network[1]}/64 dev {self._bridges.get((router, bridge), bridge)} nodad")
         self.ip(name, f"address add {address}/64 dev eth0 nodad", f"route add default via {network[1]}")
         if router in self.ipv6_addresses:
             self.ip(INTERNET, f"route replace {network} via {self.ipv6_addresses[router]}")

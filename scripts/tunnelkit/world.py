@@ -52,6 +52,11 @@ class World(Topology):
         for port in self._ports:
             serve(name, port)
 
+    def pod(self, name: str, address: str, node: str, bridge: str = "cni0") -> None:
+        """The first host behind that bridge of a Node, whose name tells a pod or a container from a neighbour."""
+        self.lan(node, f"{address.rpartition('.')[0]}.1", bridge)
+        self.host(name, address, node)
+
     def long_line(self, router: str, network: str, round_trip_ms: int = 40, mbit: int = 10, loss_percent: float = 0,
                   schedules: Sequence[Path] = ()) -> None:
         """A router for the hosts in `network`, far from the internet."""

@@ -17,7 +17,7 @@ def lay_out(world, *controllers):
         world.ip(name, f"address add {INTERNAL[name]}/24 dev lan", "link set lan up")
         world.addresses[name] = INTERNAL[name]
     world.site("router", "198.51.100.11", w1="192.168.1.11")
-    world.host("pod", "10.244.1.2", "w1")
+    world.pod("pod", "10.244.1.2", "w1")
     run("w1", "sysctl -w net.ipv4.conf.all.rp_filter=1")
     world.start_kubernetes(*controllers)
 

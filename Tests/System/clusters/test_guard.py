@@ -21,7 +21,6 @@ from tunnelkit.hosts import (
     transfer_from,
 )
 from tunnelkit.namespaces import network_namespace
-from tunnelkit.topology import lan_of
 
 from support.doctor import doctor
 
@@ -132,7 +131,7 @@ def test_a_table_that_was_made_dormant_is_woken(office):
 def test_what_a_pod_sends_by_the_fallback_route_has_its_nodes_source(world):
     lay_out(world, "c1", "c2")
     set_up(world, "c1", "c2")
-    world.host("far-pod", "10.244.0.5", "c2")
+    world.pod("far-pod", "10.244.0.5", "c2")
     wait_for("c2 has its fallback", lambda: "metric 17001" in run("c2", "ip route"))
     world["c2"].stop()
     assert wait_for_answer("far-pod", world.node("w1"), "w1") == INTERNAL["c2"]
@@ -296,8 +295,8 @@ def test_an_unconnected_sender_learns_the_path_mtu(office):
         sender.sendto(bytes(1_450), (INTERNAL["c1"], 30_009))
         return arrived() > 0
 
-    office.host("far-pod", "10.244.0.5", "c1")
-    run("c1", f"ip link set {lan_of('10.244.0.5')} down", f"ip link set {lan_of('10.244.0.5')} name cni0 mtu 1450 up",
+    office.pod("far-pod", "10.244.0.5", "c1")
+    run("c1", "ip link set cni0 mtu 1450",
         "nft table ip proxy { chain in { type nat hook prerouting priority -100 ; udp dport 30009 dnat to 10.244.0.5 ; } ; }")
     arrived = count_packets("far-pod", "prerouting", "udp dport 30009")
     with network_namespace("w1"), socket.socket(type=socket.SOCK_DGRAM) as sender:

@@ -48,7 +48,7 @@ class Site:
         endpoints = []
         for member in members:
             name, pod = member.name, f"pod-{member.name}"
-            self.world.host(pod, f"{member.pods}.2", name)
+            self.world.pod(pod, f"{member.pods}.2", name)
             run(pod, f"ip address add {member.pods}.3/24 dev eth0")
             serve(pod, WEB)
             flannel.start(member, [other for other in members if other != member])

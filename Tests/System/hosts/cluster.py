@@ -7,10 +7,12 @@ from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import run
 from tunnelkit.senders import Flow
+from tunnelkit.topology import INTERNET
 
 from . import flannel
 from .cluster_network import SERVER_PORT, ClusterNetwork
-from .cluster_parts import Office, Place, Proxy
+from .cluster_parts import Office, Place, Proxy, Subnets
+from .stranger import Neighbour, Overlay, door_of
 from .watch import WATCHED_PORT
 
 DNS_PORT, PROXY_PORT, DATABASE_PORT = 53, 3128, 5432
@@ -36,6 +38,7 @@ class Cluster:
         world = self.world
         names = {f"{name}.example": self.network.public[name] for name in self.controllers}
         world.set_names(names | {"proxy.example": self.network.proxy or "127.0.0.1"})
+        world.api_host = "0.0.0.0"
         world.start_kubernetes(*self.controllers)
         for name in *self.controllers, "n1":
             self._register(name)
@@ -56,8 +59,8 @@ class Cluster:
         first = ["init", "--kubeconfig", world.directory / "admin.yaml"]
         command = first if name == "c1" else ["join", world["c1"].invite("--controller")]
         advertised = f"{name}.example" if self.layout.names_servers else public
-        is_one_site = set(self.network.places.values()) == {Place.OFFICE}
-        peer = world.addresses[name] if is_one_site else public
+        is_one_lan = set(self.network.places.values()) == {Place.OFFICE} and self.layout.subnets is Subnets.ONE
+        peer = world.addresses[name] if is_one_lan else public
         machine = world.machine(name, "server")
         machine.drop_in(f"kubernetes: {{cluster_cidrs: [{self.layout.pool.value}]}}")
         command += ["--advertise", f"{advertised}:{self.link_port}", "--peer-address", f"{peer}:{SERVER_PORT}",
@@ -107,6 +110,21 @@ class Cluster:
         node = (distribution.controller_node if name in self.controllers else kubeapi.node)(name, self.internal_ip(name))
         node["metadata"]["annotations"] = member.annotations
         self.world.put(kubeapi.NODES, node | {"spec": {"podCIDRs": [f"{member.address}/24"]}})
+
+    def doors_that_open(self):
+        """The internet's router tries each Node that it is a neighbour of: by routes, and at a worker's overlay port."""
+        is_behind_nat = self.layout.office is Office.BEHIND_NAT
+        in_the_office = [] if is_behind_nat else [*self.network.controllers_at(Place.OFFICE), "n1"]
+        opened = []
+        for name in *WORKERS, *in_the_office, *self.network.controllers_at(Place.HOSTER):
+            other = "w1" if name == "w2" else "w2"
+            overlay, pods = Overlay(flannel.DEVICE, flannel.PORT, self._member(name).mac), self._member(other).address
+            stranger = Neighbour(INTERNET, self.network.public[name])
+            with door_of(name, overlay) as door:
+                opened += [(name, target) for target in (self.internal_ip(other), pods) if door.routes(stranger, target)]
+                if name in WORKERS and door.unwraps(stranger, overlay, pods):
+                    opened.append((name, "the overlay's port"))
+        return opened
 
     # Flows
 

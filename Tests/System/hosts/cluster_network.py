@@ -3,7 +3,7 @@
 from tunnelkit.hosts import SSH_PORT, run, serve
 from tunnelkit.topology import INTERNET, Topology, lan_of
 
-from .cluster_parts import LinkPort, Office, Place, Proxy
+from .cluster_parts import LinkPort, Office, Place, Proxy, Subnets
 from .host import WEBSITE, Host
 from .parts import Parts
 
@@ -53,18 +53,35 @@ class ClusterNetwork:
         for name, number in numbers.items():
             self.public[name] = f"203.0.113.{number}"
             add = self._add_behind_nat if self.layout.office is Office.BEHIND_NAT else self._add_with_second_interface
-            add(name, f"{self.prefix}.7.{number}")
+            has_own_zone = self.layout.subnets is Subnets.BY_ZONE and name != "n1"
+            add(name, f"{self.prefix}.{number - 9 if has_own_zone else 7}.{number}")
+            self._add_routes_in_the_office(name)
+
+    def _add_routes_in_the_office(self, name):
+        private, is_behind_nat = self.world.addresses[name], self.layout.office is Office.BEHIND_NAT
+        device, gateway = "eth0" if is_behind_nat else "lan", f"{private.rpartition('.')[0]}.1"
+        if self.layout.subnets is Subnets.SINGLE_ADDRESSES:
+            run(OFFICE, *(f"sysctl -w net/ipv4/conf/{scope}/send_redirects=0" for scope in ("all", lan_of(private))))
+            self.world.ip(name, f"address flush dev {device}", f"address add {private}/32 dev {device}",
+                          f"route add {gateway} dev {device}", *([f"route add default via {gateway}"] if is_behind_nat else []))
+        # A second interface gets this route by DHCP. With several sites, the manual asks for it.
+        has_one_site = set(self.places.values()) == {Place.OFFICE}
+        if self.layout.subnets is not Subnets.ONE and not (is_behind_nat and has_one_site):
+            self.world.ip(name, f"route add {self.prefix}.0.0/21 via {gateway}")
 
     def _add_behind_nat(self, name, private):
         self.world.host(name, private, OFFICE)
         public = self.public[name]
         run(OFFICE, f"ip address add {public}/24 dev eth0", f"""nft table ip nat {{
             chain in {{ type nat hook prerouting priority -100 ; ip daddr {public} dnat to {private} ; }} ;
-            chain out {{ type nat hook postrouting priority 100 ; ip saddr {private} snat to {public} ; }} ; }}""")
+            chain out {{ type nat hook postrouting priority 100 ;
+                ip saddr {private} oif eth0 snat to {public} ; ip saddr {private} ct status dnat snat to {public} ; }} ; }}""")
 
     def _add_with_second_interface(self, name, private):
         world = self.world
         world.host(name, self.public[name])
+        if not private.startswith(f"{self.prefix}.7."):
+            world.lan(OFFICE, f"{private.rpartition('.')[0]}.1")
         peer = f"name lan netns {world.namespace(name)}"
         world.ip(OFFICE, f"link add name {name} up master {lan_of(private)} type veth peer {peer}")
         world.ip(name, f"address add {private}/24 dev lan", "link set lan up")

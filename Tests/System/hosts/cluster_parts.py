@@ -20,6 +20,16 @@ class Office(ClusterPart):
     SECOND_INTERFACE = auto()
 
 
+class Subnets(ClusterPart):
+    """How the office's machines reach each other."""
+
+    ONE = auto()
+    BY_ZONE = auto()
+    """Each controller has a subnet of its own. Behind NAT, that is the layout of AWS."""
+    SINGLE_ADDRESSES = auto()
+    """Each Node has a /32. Behind NAT, that is the layout of GCP; on a second interface, that of Hetzner's cloud."""
+
+
 class Place(ClusterPart):
     """Where a further controller stands."""
 
@@ -96,6 +106,7 @@ class Layout:
     listed: Listed
     has_direct_links: bool
     events: tuple
+    subnets: Subnets
 
 
 FURTHER_CONTROLLERS = [
@@ -121,4 +132,5 @@ def generate(seed):
         announcing=tuple(name for name in ANNOUNCERS if chance(0.3)),
         pool=draw(Pool), is_office_in_pool=chance(0.5), masquerades_pods=chance(0.7),
         link_port=draw(LinkPort), names_servers=chance(0.4), proxy=draw(Proxy), listed=draw(Listed),
-        has_direct_links=chance(0.5), admits_exempt_ports=chance(0.7), events=tuple(rng.sample(list(Event), len(Event))))
+        has_direct_links=chance(0.5), admits_exempt_ports=chance(0.7), events=tuple(rng.sample(list(Event), len(Event))),
+        subnets=rng.choice([Subnets.ONE, *Subnets]))

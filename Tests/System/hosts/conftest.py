@@ -3,7 +3,7 @@ import os
 # Between them, these have every part on the worker. test_generated.py checks that.
 FAST_SEEDS = (11, 46, 56, 87, 129, 135, 141, 150, 178)
 # These have every part of a cluster. test_clusters.py checks that.
-FAST_CLUSTER_SEEDS = (2354, 2427, 182094)
+FAST_CLUSTER_SEEDS = (123, 2427, 182094)
 
 
 def _chosen_seeds():

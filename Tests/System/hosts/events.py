@@ -15,7 +15,7 @@ from support.doctor import doctor
 from .changes import DEVICE
 from .cluster import PROXY_PORT
 from .cluster_network import OFFICE
-from .cluster_parts import Listed, Place
+from .cluster_parts import Listed, Place, Subnets
 from .watch import Watch
 
 ADDED_PORT, REMOVED_PORT = 514, 601
@@ -54,7 +54,8 @@ class Events:
             when = f"while the server of {name} is stopped"
             is_replaceable_gateway = name == "c1" and len(self.cluster.controllers) > 1
             # A worker may send the packets for a stopped server to the hoster's, which drops them.
-            has_a_fallback = name in office and len(office) > 1 and not self.network.controllers_at(Place.HOSTER)
+            shares_a_subnet = name in office and len(office) > 1 and self.cluster.layout.subnets is Subnets.ONE
+            has_a_fallback = shares_a_subnet and not self.network.controllers_at(Place.HOSTER)
             if has_a_fallback:
                 self._wait_for_the_fallback_route(name)
             self.world[name].stop()

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from tunnelkit.hosts import run
 
-DEVICE = "flannel.1"
+DEVICE, PORT = "flannel.1", 8472
 
 
 class Member(NamedTuple):
@@ -30,7 +30,7 @@ class Member(NamedTuple):
 
 def start(member, peers):
     run(member.name,
-        f"ip link add {DEVICE} up address {member.mac} type vxlan id 1 local {member.local} dev {member.device} dstport 8472 "
+        f"ip link add {DEVICE} up address {member.mac} type vxlan id 1 local {member.local} dev {member.device} dstport {PORT} "
         "nolearning",
         f"ip address add {member.address}/32 dev {DEVICE}")
     for peer in peers:

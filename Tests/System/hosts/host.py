@@ -7,6 +7,7 @@ from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, run, serve
 from tunnelkit.topology import INTERNET
 
 from .parts import VPN, DefaultRoute, Firewall, Line, Overlap, SecondUplink
+from .stranger import Neighbour
 
 BOTH = (4, 6)
 PUBLIC = {4: "100.64.0.0/10", 6: "2001:db8::/32"}
@@ -150,6 +151,15 @@ class Host:
             # To routing, a VPN is one more line.
             lines["vpn0"] = self.vpn
         return lines
+
+    def providers(self, version):
+        """The internet's router, on each line that has this version of IP."""
+        networks = self._lines.values() if version in self.parts.families else ()
+        return [Neighbour(INTERNET, network.machine[version]) for network in networks]
+
+    def neighbour(self, kind, version):
+        """The pod, the container or the NAS."""
+        return Neighbour(f"{self.name}-{kind}", self.behind[f"{self.name}-{kind}"].router[version])
 
     def unplug(self):
         self.world.ip(self.name, *(f"link delete {device}" for device in self._lines))

@@ -68,6 +68,15 @@ class CNI(Part):
     UNKNOWN = "pods0"
 
 
+OVERLAYS = {
+    CNI.FLANNEL: ("flannel.2", 8472), CNI.CALICO: ("vxlan.calico", 4789), CNI.CILIUM: ("cilium_vxlan", 8472),
+    CNI.CILIUM_ENDPOINT_ROUTES: ("cilium_vxlan", 8472), CNI.KUBE_ROUTER: ("tun-0a1b2c3d4e5", 4789),
+    CNI.UNKNOWN: ("overlay0", 6081)}
+"""The name and the port of each one's VXLAN device."""
+KNOWN_BRIDGES = "docker0", "br-0a1b2c3d4e5f", "lxcbr0"
+"""The manual says that containers behind these may enter the cluster."""
+
+
 class Link(Part):
     PLAIN = auto()
     DIALLED = auto()
@@ -104,6 +113,8 @@ class Situation:
     """These machines lose their daemons and their uplinks."""
     late_families: tuple = (4, 6)
     """Their routes come only after the daemon has started at boot."""
+    lists_lan: bool = False
+    """The operator has given the role `lan` to the interface of the worker's NAS."""
 
 
 def draw_parts(rng, families, without):
@@ -115,7 +126,7 @@ def draw_parts(rng, families, without):
         families=families, line=draw(Line), default_route=draw(DefaultRoute), second_uplink=draw(SecondUplink),
         rp_filter=rng.choice((0, 1, 2)), firewall=draw(Firewall), vpn=draw(VPN), overlap=overlap,
         cni=CNI.CALICO if overlap is Overlap.LAN_IS_UNUSED_POD_CIDR else draw(CNI),
-        container_bridge=rng.choice(("docker0", "br-0a1b2c3d4e5f", "lxcbr0", "vmbr1", "tun-office")))
+        container_bridge=rng.choice((*KNOWN_BRIDGES, "vmbr1", "tun-office")))
     # On some kernels this firewall drops that VPN's IPv6 replies, so the machine is offline before gotunnel comes.
     if (families, parts.firewall, parts.vpn) == ((6,), Firewall.IPV6_RPFILTER, VPN.WG_QUICK):
         return replace(parts, firewall=Firewall.STATEFUL)
@@ -141,4 +152,5 @@ def generate(seed):
         has_private_internal_ip=link is Link.ORDINARY_NODE or rng.random() < 0.4,
         opens_pod_ports=rng.random() < 0.8,
         disturbed=rng.choice([("w1",), ("w1",), ("c1", "w1")]),
-        late_families=rng.choice([(4,), (6,), (4, 6)]))
+        late_families=rng.choice([(4,), (6,), (4, 6)]),
+        lists_lan=rng.random() < 0.25)

@@ -1,6 +1,7 @@
 """A situation's controller c1 and worker w1, with a plain worker w2 that tries what they open."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from itertools import product
 
 from tunnelkit import distribution, kubeapi
@@ -12,12 +13,15 @@ from tunnelkit.topology import INTERNET
 from tunnelkit.world import PORT
 
 from .host import ALLOWED_PORT, BOTH, IN_NODE_CIDR, OFFICE, WEBSITE, Forwarded, Host, Network, endpoint, keyword
-from .parts import Link, Overlap
+from .parts import OVERLAYS, Link, Overlap
+from .stranger import Overlay
 from .watch import WATCHED_PORT
 
 PRIVATE = Network("10.0.0", "fd00:10")
 SERVICE = {4: "10.96.0.7", 6: "fd00:96::7"}
 REMOTE_PODS = Network("10.244.9", "fd00:244:9")
+W2_PODS = Network("10.244.50", "fd00:244:50")
+"""Their gateway is w2's end of the real overlay."""
 STORAGE = Network("10.77.0", "fd00:77")
 BEHIND_C1 = STORAGE.machine[4]
 
@@ -110,6 +114,8 @@ class Site:
         elif self.situation.link is Link.ORDINARY_NODE:
             self._register(self.w1, kubeapi.node, PRIVATE.machine)
             options = ["--node-ip", PRIVATE.machine[4]]
+        if self.situation.lists_lan:
+            self.world.machine("w1", "client").drop_in("kubernetes: {interfaces: {lan: [lan0]}}")
         self.world.join("w1", *options)
 
     def _register(self, host, make_node, addresses):
@@ -133,6 +139,24 @@ class Site:
 
     def stop_kube_proxy(self):
         run("w1", "ip link delete flannel.1", "nft delete table inet kube-proxy")
+
+    @contextmanager
+    def overlay(self, version):
+        """VXLAN between w1 and w2, by that version of IP and for the pods of both. Yields w1's device."""
+        name, port = OVERLAYS[self.w1.parts.cni]
+        own, far = Overlay(name, port, "02:00:00:00:01:01"), Overlay("flannel.2", port, "02:00:00:00:01:02")
+        ends = ("w1", own, "w2", far, W2_PODS), ("w2", far, "w1", own, self.w1.pods)
+        for place, device, peer, peers_device, pods in ends:
+            run(place, f"ip link add {device.name} up address {device.mac} type vxlan id 1 dstport {port} nolearning "
+                       f"local {self.world.node(place, version)} remote {self.world.node(peer, version)}")
+            for inner in BOTH:
+                run(place, f"ip neighbour add {pods.router[inner]} lladdr {peers_device.mac} dev {device.name}",
+                    f"ip route add {pods.range[inner]} via {pods.router[inner]} dev {device.name} onlink")
+        run("w2", *(f"ip address add {address} dev {far.name}" for address in W2_PODS.router.values()))
+        wait_until_the_daemon_has_looked(self.world, "w1")
+        yield own
+        for place, device, *_ in ends:
+            run(place, f"ip link delete {device.name}")
 
     def wait_until_linked(self):
         self.world.wait_for_links("w1", 1)

@@ -25,6 +25,7 @@ def test_everything_arrives_and_nothing_leaves_unencrypted(world, cluster_seed):
         watch.assert_sees([*cluster.nodes, "w1-pod"])
         with Echoes(flows), Senders(flows) as senders:
             watch.settle(senders, "after the set-up")
+            assert cluster.doors_that_open() == []
             events = Events(cluster, senders, watch)
             for event in layout.events:
                 getattr(events, event.value)()

@@ -5,7 +5,7 @@ from itertools import product
 
 import pytest
 from tunnelkit.commands import TIMEOUT, wait_for
-from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, assert_saved_ruleset_loads, connect, kernel_state, run
+from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, assert_saved_ruleset_loads, connect, count_packets, kernel_state, run
 from tunnelkit.senders import Echoes, Senders, Session
 from tunnelkit.topology import INTERNET
 from tunnelkit.wiretap import Wiretap
@@ -15,8 +15,9 @@ from support.doctor import doctor
 from .changes import Changes
 from .conftest import FAST_SEEDS
 from .host import ALLOWED_PORT, BOTH, WEBSITE, Forwarded
-from .parts import DefaultRoute, Link, Part, generate
-from .site import BEHIND_C1, SERVICE, Site, answer, answers, wait_until_the_daemon_has_looked
+from .parts import KNOWN_BRIDGES, DefaultRoute, Link, Part, generate
+from .site import BEHIND_C1, SERVICE, W2_PODS, Site, answer, answers, wait_until_the_daemon_has_looked
+from .stranger import Neighbour, door_of
 from .watch import Watch
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -114,13 +115,40 @@ class Journey:
             found = answers({("w2", address, port): TIMEOUT for port in (SSH_PORT, ALLOWED_PORT, *Forwarded)})
             assert {path[2]: said.split()[0] for path, said in found.items() if said} == expected
 
-    def assert_the_provider_reaches_no_node(self):
-        """It routes w2's address through w1."""
-        if 4 in self.situation.worker.families:
-            route = f"{self.world.node('w2')} via {self.site.w1.uplink.machine[4]}"
-            run(INTERNET, f"ip route add {route}")
-            assert answer((INTERNET, self.world.node("w2"), TRANSFER_PORT), SILENCE) is None
-            run(INTERNET, f"ip route delete {route}")
+    def assert_no_stranger_enters_by_the_worker(self):
+        """Every machine beside w1 tries node_cidr, the overlay's routes and its port. Only the inner ones may get in."""
+        w1, is_ordinary = self.site.w1, self.situation.link is Link.ORDINARY_NODE
+        inner = {"w1-pod": True, "w1-container": w1.parts.container_bridge in KNOWN_BRIDGES, "w1-nas": self.situation.lists_lan}
+        outer_version = 6 if self.situation.is_dual_stack and 6 in w1.parts.families else 4
+        found, expected = {}, {}
+        with self.site.overlay(outer_version) as overlay, door_of("w1", overlay) as door:
+            for version in BOTH:
+                far_end = W2_PODS.router[version]
+                assert answer(("w1-pod", far_end, TRANSFER_PORT)) == f"w2 {w1.pods.machine[version]}"
+                for neighbour in *w1.providers(version), *(w1.neighbour(kind, version) for kind in ("pod", "container", "nas")):
+                    is_inner = inner.get(neighbour.place, False)
+                    # An ordinary Node stands in the cluster's own network, and its private LANs keep their way to the pods.
+                    is_own_network = is_ordinary and neighbour.place != INTERNET and neighbour.door != "198.19.200.1"
+                    if version in self.site.families:
+                        found[neighbour, "node_cidr"] = door.routes(neighbour, self.world.node("w2", version))
+                        expected[neighbour, "node_cidr"] = is_inner
+                    found[neighbour, "pods"] = door.routes(neighbour, far_end)
+                    expected[neighbour, "pods"] = is_inner or is_own_network
+                    if version == outer_version and not is_inner and not is_ordinary:
+                        found[neighbour, "port"] = door.unwraps(neighbour, overlay, W2_PODS.router[4])
+                        expected[neighbour, "port"] = False
+            itself = Neighbour("w1", self.world.node("w1", outer_version))
+            assert door.unwraps(itself, overlay, W2_PODS.router[4]), "the stranger's packet is one that the overlay takes"
+        assert {attempt: got_in for attempt, got_in in found.items() if got_in != expected[attempt]} == {}
+
+    def assert_no_provider_enters_by_the_controller(self):
+        c1 = self.site.c1
+        # Here the providers have addresses of 100.64.0.0/10. On a line without a default route, those count as a VPN's.
+        versions = [version for version in self.site.families if version == 6 or c1.parts.default_route is not DefaultRoute.NONE]
+        with door_of("c1") as door:
+            assert door.routes(c1.neighbour("pod", 4), self.world.node("w2"))
+            attempts = [(provider, self.world.node("w2", version)) for version in versions for provider in c1.providers(version)]
+            assert [attempt for attempt in attempts if door.routes(*attempt)] == []
 
     def assert_doctor_finds_no_fault(self):
         for host in self.site.hosts:
@@ -201,6 +229,7 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
     situation = generate(seed)
     print(situation)
     site = Site(world, situation)
+    links_in_the_tunnel = count_packets("w1", "postrouting", "oifname gotunnel0 tcp dport 17000", "inet")
     with ExitStack() as stack:
         watch = Watch(stack.enter_context(Wiretap(INTERNET)))
         journey = Journey(site, watch)
@@ -217,7 +246,8 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
             watch.settle(journey.senders, "after join")
             journey.assert_all_works("after join")
             journey.assert_only_the_named_ports_are_open()
-            journey.assert_the_provider_reaches_no_node()
+            journey.assert_no_stranger_enters_by_the_worker()
+            journey.assert_no_provider_enters_by_the_controller()
             journey.assert_doctor_finds_no_fault()
             for host in site.hosts:
                 assert_saved_ruleset_loads(host.name)
@@ -229,6 +259,7 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
         with journey.sending(flows):
             journey.crash_before_the_late_routes()
             journey.assert_all_works("after a boot")
+        assert links_in_the_tunnel() == 0
         journey.leave()
         journey.speak()
         journey.assert_logins_answer()
@@ -238,3 +269,4 @@ def test_the_fast_seeds_give_the_worker_every_part():
     situations = [generate(seed) for seed in FAST_SEEDS]
     drawn = {part for situation in situations for part in (situation.link, *vars(situation.worker).values())}
     assert {part for kind in Part.__subclasses__() for part in kind} - drawn == set()
+    assert {situation.lists_lan for situation in situations} == {True, False}

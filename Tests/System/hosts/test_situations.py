@@ -12,7 +12,6 @@ from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.hosts import CLOSED_PORT, SSH_PORT, TRANSFER_PORT, connect, count_packets, run
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.topology import INTERNET, lan_of
-from tunnelkit.world import PORT
 
 from support.doctor import doctor
 
@@ -150,36 +149,6 @@ def test_a_flap_opens_a_dialled_worker_to_no_neighbour(world):
     wait_for("a packet arrives", lambda: answer((INTERNET, world.node("w2"), TRANSFER_PORT), 0.2) or arrived())
     world.children.process("w1").send_signal(signal.SIGCONT)
     assert entered() == 0
-
-
-def test_a_neighbours_connection_ends_when_its_lan_becomes_an_uplink(world):
-    site = set_up(world)
-    with connect("w1-nas", world.node("w2"), TRANSFER_PORT) as connection:
-        assert connection.recv(100).startswith(b"w2 ")
-        run("w1", f"ip route add default via {site.w1.lan.machine[4]} metric 900")
-        wait_until_the_daemon_has_looked(world, "w1")
-        arrived = count_packets("w1", "prerouting", f"iifname lan0 ip daddr {world.node('w2')}")
-        entered = count_packets("w1", "postrouting", f"iifname lan0 ip daddr {world.node('w2')}")
-        connection.sendall(b"query")
-        wait_for("the segment arrives", arrived)
-    assert entered() == 0
-
-
-@pytest.mark.needs("socat")
-def test_a_front_in_a_lan_behind_a_dialled_worker_does_not_close_that_lan(world):
-    """The worker has no uplink for IPv6, and for a moment the wrong one."""
-    site = Site(world, Situation(PLAIN, Parts((4,), line=Line.PPP), link=Link.DIALLED, is_dual_stack=True))
-    front, worker = site.w1.lan.machine[4], site.w1.lan.router[4]
-    site.w1.nft(f"""table ip front {{ chain in {{ type nat hook prerouting priority -100
-        iifname ppp0 tcp dport {PORT} dnat to {front}; }}; }}""")
-    world.children.start("front", [*world.launcher("w1-nas"), "socat", f"TCP-LISTEN:{PORT},fork", f"TCP:{worker}:{PORT}"])
-    site.set_up()
-    assert front in run("w1", f"ss -Htn sport = {PORT}")
-    assert answer(("w1-nas", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
-    for change in "add", "delete":
-        run("w1", f"ip -6 route {change} default via {site.w1.lan.machine[6]}")
-        wait_until_the_daemon_has_looked(world, "w1")
-    assert answer(("w1-nas", world.node("w2"), TRANSFER_PORT)) == f"w2 {world.node('w1')}"
 
 
 def test_an_ordinary_nodes_fallback_route_serves_its_pods_and_not_its_provider(world):

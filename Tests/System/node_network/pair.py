@@ -28,7 +28,7 @@ class Pair:
                 chain in {{ type nat hook prerouting priority -100 ; tcp dport 17000 dnat to {address} ; }} ;
                 chain through {{ type filter hook forward priority 0 ; ct state established,related accept ;
                     ct status dnat accept ; ip daddr != {PUBLIC} reject with icmp admin-prohibited ; }} ; }}""")
-        world.host("pod", POD, "w1")
+        world.pod("pod", POD, "w1")
         run("w1", "nft table ip cni { chain out { type nat hook postrouting priority 100 ; } ; }",
             f"nft add rule ip cni out ip saddr {POD} masquerade")
         if is_dual_stack:

@@ -75,7 +75,7 @@ def test_an_overlay_keeps_a_controllers_address_under_kube_proxys_mark(site):
 
 
 def test_other_sources_leave_with_the_node_address(site):
-    site.host("pod", "10.245.0.2", "w1")
+    site.pod("pod", "10.245.0.2", "w1")
     for target in ("c2", "w2"):
         assert ask("pod", site.node(target), KUBELET_PORT) == f"{target} {site.node('w1')}"
 

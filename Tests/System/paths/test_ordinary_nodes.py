@@ -47,7 +47,7 @@ def test_it_reaches_the_workers_despite_a_source_check_and_a_lost_controller(wor
     assert "tproxy" not in kernel_state("n1")
     assert {"destination": "n1", "kind": "node", "via": "direct", "state": "ok"} in world["c2"].ctl("routes")
     assert_saved_ruleset_loads("n1")
-    world.host("pod", "10.244.9.2", "n1")
+    world.pod("pod", "10.244.9.2", "n1")
     assert ask("pod", world.node("w1"), TRANSFER_PORT) == f"w1 {N1}"
     serve("w1", SSH_PORT)
     assert ask("n1", world.node("w1"), SSH_PORT) == f"w1 {N1}"

@@ -3,7 +3,6 @@
 import pytest
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, has_route, run, serve
-from tunnelkit.topology import lan_of
 
 from support.doctor import doctor
 
@@ -31,7 +30,7 @@ def test_a_node_reaches_a_pod_through_kube_routers_tunnels(world, priority):
     set_up(world)
     for number, (name, other) in enumerate([("w1", "w2"), ("w2", "w1")], start=1):
         own, peer = world.node(name), world.node(other)
-        world.host(f"pod{number}", f"10.244.{number}.2", name)
+        world.pod(f"pod{number}", f"10.244.{number}.2", name, bridge="kube-bridge")
         mac = "02:00:00:00:77:0"
         run(name, f"ip link add tun-peer up address {mac}{number} type vxlan id 1 dstport 4789 local {own} remote {peer}",
             *(f"ip neighbor add {to} lladdr {mac}{3 - number} dev tun-peer" for to in (peer, f"10.244.{3 - number}.2")),
@@ -46,10 +45,10 @@ def test_a_node_reaches_a_pod_through_kube_routers_tunnels(world, priority):
 def test_a_lookup_that_bypasses_netfilter_leads_to_a_public_controller(world):
     """`ip route get` asks the routing rules as bpf_fib_lookup does, except that it always names a protocol."""
     def device(selectors):
-        return run("w1", f"ip route get {C1} from 10.244.1.2 iif {lan_of('10.244.1.2')} {selectors}").split(" dev ")[1].split()[0]
+        return run("w1", f"ip route get {C1} from 10.244.1.2 iif cni0 {selectors}").split(" dev ")[1].split()[0]
 
     set_up(world)
-    world.host("pod", "10.244.1.2", "w1")
+    world.pod("pod", "10.244.1.2", "w1")
     run("w1", "nft table ip cni { chain out { type nat hook postrouting priority 100 ; ip saddr 10.244.1.2 masquerade ; } ; }")
     serve("c1", SSH_PORT)
     run("w1", "ip link add cilium_host type bridge")

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from tunnelkit import commands
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import ETCD_PORT, SSH_PORT, ask, assert_answers, assert_saved_ruleset_loads, run, serve
-from tunnelkit.topology import lan_of
+from tunnelkit.hosts import ETCD_PORT, SSH_PORT, ask, assert_answers, assert_saved_ruleset_loads, count_packets, run, serve
+from tunnelkit.topology import INTERNET
 
 from support.processes import new_world
 
@@ -82,12 +82,49 @@ def test_a_host_network_pod_is_reached_while_it_listens(world, host):
     wait_for("a service of the machine at that port is closed", lambda: answers(address, 7946) == [REFUSED, REFUSED])
 
 
+def test_a_controllers_port_stays_in_the_tunnel_without_its_pod_and_across_a_reboot(world):
+    def is_listening():
+        return "6379/tcp" in [row["destination"] for row in world["c1"].routes()]
+
+    def restart(name):
+        world.children.kill(name)
+        world[name].start()
+        world.wait_until_connected("w1", "c1")
+
+    def is_carried():
+        return "gotunnel0" in run("w1", f"ip route get {world.node('c1')} ipproto tcp dport 6379")
+
+    with host_network_pod(world, "c1", 6379):
+        wait_for("w1 takes the tunnel", is_carried)
+        wait_for("c1 has stored the port", lambda: "6379" in (world["c1"].state / "node-network.json").read_text())
+    wait_for("c1 has closed the port", lambda: not is_listening())
+    in_the_clear = count_packets(INTERNET, "prerouting", "tcp dport 6379")
+    for name in "c1", "w1":
+        assert ask("w1", world.node("c1"), 6379) == REFUSED
+        restart(name)
+    with host_network_pod(world, "c1", 6379):
+        wait_for("w1 reaches the new pod", lambda: ask("w1", world.node("c1"), 6379) == "pod")
+    assert in_the_clear() == 0
+
+    serve("c1", 6379)
+    wait_for("the machine's own service is reached as before the join", lambda: not is_carried())
+    assert ask("w1", world.node("c1"), 6379) == "c1 198.51.100.11"
+
+
+def test_allow_ports_takes_a_public_controllers_host_port_into_the_tunnel(world):
+    world.pod("registry", "10.244.0.5", "c1")
+    serve("registry", 5000)
+    run("c1", "nft table ip ports { chain in { type nat hook prerouting priority -100 ; "
+              "tcp dport 5000 dnat to 10.244.0.5 ; } ; }")
+    assert ask("w1", world.node("c1"), 5000) == "registry 198.51.100.11"
+    world.set_settings("kubernetes: {pod_ports: true, allow_ports: [5000]}")
+    wait_for("w1 takes the tunnel", lambda: ask("w1", world.node("c1"), 5000) == f"registry {world.node('w1')}")
+
+
 def test_a_host_port_is_reached_and_the_machines_own_forwarding_is_not(world):
-    world.host("pod", "10.244.2.5", "w2")
-    world.host("container", "172.17.0.2", "w2")
+    world.pod("pod", "10.244.2.5", "w2")
+    world.pod("container", "172.17.0.2", "w2", bridge="docker0")
     world.host("printer", "192.168.2.50", "office")
-    run("w2", f"ip link set {lan_of('172.17.0.2')} down", f"ip link set {lan_of('172.17.0.2')} name docker0 up")
-    run("w2", f"ip link set {lan_of('10.244.2.5')} down", f"ip link set {lan_of('10.244.2.5')} name cni0 up")
     serve("pod", 80)
     serve("container", 80)
     serve("printer", 80)

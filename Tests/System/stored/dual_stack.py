@@ -2,7 +2,6 @@
 
 from tunnelkit import kubeapi
 from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, run
-from tunnelkit.topology import lan_of
 from tunnelkit.world import World
 
 from .recording import DUAL_STACK
@@ -46,10 +45,9 @@ class DualStack(World):
         """Does on w2 what the kubelet and the CNI plugins bridge and portmap would."""
         node = kubeapi.node("w2", self.node("w2"), self.node("w2", 6))
         self.put(kubeapi.NODES, node | {"spec": {"podCIDR": POD_RANGES[0], "podCIDRs": POD_RANGES}})
-        self.host("pod", POD[4], "w2")
-        bridge = lan_of(POD[4])
+        self.pod("pod", POD[4], "w2")
         gateway = "fd00:244:0:2::1"
-        run("w2", f"ip link set {bridge} down", f"ip link set {bridge} name cni0 up", f"ip address add {gateway}/64 dev cni0")
+        run("w2", f"ip address add {gateway}/64 dev cni0")
         run("pod", f"ip address add {POD[6]}/64 dev eth0", f"ip route add default via {gateway}")
         run("w2", "nft table inet ports { chain in { type nat hook prerouting priority -100 ; } ; }",
             f"nft add rule inet ports in tcp dport {HOST_PORT} dnat ip to {POD[4]}:{SSH_PORT}",
