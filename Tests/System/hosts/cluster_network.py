@@ -22,7 +22,7 @@ class ClusterNetwork:
         self.public = {}
         """The address at which the internet reaches each Node. A controller at home has only its private one."""
         self.database, self.log_server = f"{self.prefix}.7.50", f"{self.prefix}.7.60"
-        self.proxy = {Proxy.AT_THE_SITE: f"{self.prefix}.5.8", Proxy.ON_THE_WORKER: "127.0.0.1"}.get(layout.proxy)
+        self.proxy = {Proxy.AT_THE_SITE: f"{self.prefix}.13.8", Proxy.ON_THE_WORKER: "127.0.0.1"}.get(layout.proxy)
         self._add_internet()
         self._add_office()
         self._add_other_controllers()

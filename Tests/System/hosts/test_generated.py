@@ -15,7 +15,7 @@ from support.doctor import doctor
 from .changes import Changes
 from .conftest import FAST_SEEDS
 from .host import ALLOWED_PORT, BOTH, WEBSITE, Forwarded
-from .parts import KNOWN_BRIDGES, DefaultRoute, Link, Part, generate
+from .parts import KNOWN_BRIDGES, VPN, DefaultRoute, Link, Part, generate
 from .site import BEHIND_C1, SERVICE, W2_PODS, Site, answer, answers, wait_until_the_daemon_has_looked
 from .stranger import Neighbour, door_of
 from .watch import Watch
@@ -143,12 +143,14 @@ class Journey:
 
     def assert_no_provider_enters_by_the_controller(self):
         c1 = self.site.c1
-        # Here the providers have addresses of 100.64.0.0/10. On a line without a default route, those count as a VPN's.
-        versions = [version for version in self.site.families if version == 6 or c1.parts.default_route is not DefaultRoute.NONE]
+        providers = [(provider, version) for version in self.site.families for provider in c1.providers(version)]
+        # Here every line has addresses of 100.64.0.0/10. Without a default route, a controller takes those for Tailscale's.
+        vpns = {c1.uplink.machine[4]} if c1.parts.default_route is DefaultRoute.NONE else set()
+        vpns |= {c1.vpn.machine[4]} if c1.parts.vpn is VPN.SPLIT else set()
         with door_of("c1") as door:
             assert door.routes(c1.neighbour("pod", 4), self.world.node("w2"))
-            attempts = [(provider, self.world.node("w2", version)) for version in versions for provider in c1.providers(version)]
-            assert [attempt for attempt in attempts if door.routes(*attempt)] == []
+            opened = {provider.door for provider, version in providers if door.routes(provider, self.world.node("w2", version))}
+        assert opened <= vpns
 
     def assert_doctor_finds_no_fault(self):
         for host in self.site.hosts:
@@ -229,7 +231,7 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
     situation = generate(seed)
     print(situation)
     site = Site(world, situation)
-    links_in_the_tunnel = count_packets("w1", "postrouting", "oifname gotunnel0 tcp dport 17000", "inet")
+    links_in_the_tunnel = count_packets("c1", "prerouting", "iifname gotunnel0 tcp dport 17000", "inet")
     with ExitStack() as stack:
         watch = Watch(stack.enter_context(Wiretap(INTERNET)))
         journey = Journey(site, watch)

@@ -89,6 +89,15 @@ def test_a_worker_with_one_family_does_not_dial_the_other_through_the_tunnel(wor
     assert dialled() == 0
 
 
+def test_nor_does_one_whose_links_have_no_mark(world):
+    site = set_up(world, Parts((6,), second_uplink=SecondUplink.DEAD_BY_MARK))
+    dialled = count_packets("c1", "prerouting", "iifname gotunnel0 tcp dport 17000", "inet")
+    restart(site, "w1")
+    with pytest.raises(OSError, match="unreachable"):
+        connect("w1", site.c1.uplink.machine[4], 17000)
+    assert dialled() == 0
+
+
 def test_other_programs_see_no_mark_on_a_link(world):
     """A firewall for several providers, such as mwan3, classifies only the packets that have none."""
     site = Site(world, Situation(PLAIN, PLAIN))

@@ -2,6 +2,8 @@ import Netlink
 
 /// The rules of a worker that has the route of last resort.
 extension NodeRules {
+    private static let noRoute = Statement.goto("no_route")
+
     /// Of what takes that route, all but Nodes, Services and `lan_hosts` fail at once, as they did without it.
     mutating func addLastResort() {
         let entering: [Ruleset.Rule] = self.families.filter(\.plan.needsLastResort).map {
@@ -10,6 +12,8 @@ extension NodeRules {
         guard !entering.isEmpty else { return }
         // In the hook `output`, a packet still has the interface that it had before DNAT or interception.
         var rules: [Ruleset.Rule] = [[.destinationNAT, .return], [.mark(self.input.intercept.mark), .return]]
+        // A link without its mark, as beside another program's rule for that mark, would wait for itself in the tunnel.
+        rules += self.each { family in family.toLinkEndpoint.map { [[.source(in: family.own)] + $0 + [Self.noRoute]] } ?? [] }
         rules += self.each {
             [[.destination(in: $0.nodes), .return], [.source(in: $0.own), .destination(in: $0.hosts), .return]]
         }
@@ -17,9 +21,9 @@ extension NodeRules {
         // Such a segment belongs to a connection that has lost its route, and that goes on when the route is back.
         rules.append([.transport(.tcp), .tcpAcknowledgement, .drop])
         rules += self.each { [[.destination(in: $0.hosts), .return]] }
+        self.add(.init("unrouted", rules + [[Self.noRoute]]))
         // An ICMPv6 error would end a connection attempt only at its first retransmission.
-        rules += [[.family(.ipv6), .transport(.tcp), .reject(.tcp)], [.rejectAsUnrouted]]
-        self.add(.init("unrouted", rules))
+        self.add(.init("no_route", [[.family(.ipv6), .transport(.tcp), .reject(.tcp)], [.rejectAsUnrouted]]))
         self.add(.init("default_output", .filter, .output, priority: 0, entering.map { $0 + [.unanswered, .goto("unrouted")] }))
         // Packets that conntrack knows are not masqueraded, and are none of the servers' business.
         let own: [Ruleset.Rule] = self.each { [[.source(in: $0.own), .return]] }
