@@ -40,7 +40,29 @@ import Testing
         self.machine.add("172.17.0.1", on: "docker0")
         self.machine.give(.lan, to: "eth*", "eth11")
         self.machine.give(.outside, to: "eth1*", "docker0")
-        #expect(["eth0", "eth1", "eth11", "eth12", "docker0"].map(self.role) == [.lan, .outside, .lan, .outside, .outside])
+        #expect(["eth0", "eth1", "eth11", "eth12", "docker0"].map(self.role) == [.outside, .outside, .lan, .outside, .outside])
+        #expect(self.role(of: "eth2") == .lan, "only eth0 has the default route, which no wildcard opens")
+    }
+
+    @Test(
+        arguments: [
+            ("flannel.1", .outside, .pods), ("cni0", .lan, .pods), ("eth0", .pods, .outside), ("eth0", .lan, .lan),
+            ("tunl0", .outside, .outside), ("tun-de", .lan, .lan),
+        ] as [(String, InterfaceRole, InterfaceRole)])
+    mutating func aRoleThatWouldOpenTheClusterIsIgnoredAndNamed(name: String, stated: InterfaceRole, role: InterfaceRole) {
+        if name != "eth0" { self.machine.add("172.30.0.1", on: name) }
+        self.machine.give(stated, to: name)
+        #expect(self.role(of: name) == role)
+        #expect(self.machine.state.ipv4.rows().contains { $0.via == .interface } == (stated != role))
+    }
+
+    @Test func aControllersOwnNetworkIsPrivateAndNotOnItsPublicLine() {
+        var rented = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1")
+        rented.networks.addresses.insert(.init(ip("192.168.130.11"), subnet: cidr("192.168.128.0/17"), interface: 2))
+        rented.add("10.0.0.11", length: 32, on: "eth1")
+        rented.add("100.101.0.11", length: 32, on: "tailscale0")
+        #expect(rented.plan.roles.entries.map(\.ownNetwork) == [.nobody, .privateSources, .vpn])
+        #expect(Machine.controller(at: "100.64.0.11", gateway: "100.64.0.1").plan.roles.entries.map(\.ownNetwork) == [.nobody])
     }
 
     @Test mutating func anUnknownCNIShowsByItsRangeAndItsOverlay() {
@@ -131,5 +153,7 @@ import Testing
         #expect(rows.first?.reason?.firstMatch(of: /4 packets that 10.20.0.66 .* interfaces: \{lan: \[eth1\]\}/) != nil)
         self.machine.give(.lan, to: "eth1")
         #expect(refusals.rows(self.machine.plan) == [])
+        refusals.recent.update([.init(source: ip("192.0.2.66"), interface: 2, kind: .routed): 1], now: Instant(nanoseconds: 0))
+        #expect(refusals.rows(self.machine.plan).map(\.via) == [.outside], "a stranger on the line is no finding")
     }
 }

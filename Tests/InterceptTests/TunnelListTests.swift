@@ -158,6 +158,13 @@ import Testing
         #expect(office.plan.worthDialling(among: office.assignment.controllers) == (counts ? [] : [ip(peer)]))
     }
 
+    @Test func aControllersOwnPodsAreNoWayToAListedRange() {
+        var rented = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1")
+        rented.add("10.0.104.0", length: 32, on: "flannel.1")
+        rented.assignment.lanHosts = [lanHost("10.0.0.0/16", 5_432), lanHost("10.0.104.0", 443)]
+        #expect(rented.plan.distantLANHosts == [cidr("10.0.0.0/16")])
+    }
+
     @Test func aPeersPublicAliasSaysNothingOfItsSite() {
         var cloud = Machine.controller()
         cloud.assignment.controllers.append(ip("203.0.113.12"))

@@ -1,3 +1,4 @@
+import Addresses
 import Testing
 
 @testable import Provisioning
@@ -25,11 +26,13 @@ import Testing
         ("ACCEPT", "-s 192.0.2.7/32 -j DROP", true), ("ACCEPT", "! -s 203.0.113.12/32 -p udp --dport 8472 -j DROP", false),
         ("ACCEPT", "! -s 127.0.0.0/8 -d 127.0.0.0/8 -j DROP", true), ("DROP", "-p udp -m udp --dport 8472 -j ACCEPT", true),
         ("DROP", "-s 203.0.113.12/32 -p udp -m udp --dport 8472 -j ACCEPT", false),
-        ("DROP", "-p udp -m set --match-set nodes src -j ACCEPT", false),
+        ("DROP", "-p udp -m set --match-set nodes src -j ACCEPT", false), ("DROP", "-d 10.43.0.0/16 -j ACCEPT", false),
+        ("DROP", "-d 203.0.113.11/32 -j ACCEPT", true),
     ])
-    func aRuleForSomeSourcesDoesNotApplyToAStranger(policy: String, rule: String, admits: Bool) {
+    func aRuleForSomeSourcesDoesNotApplyToAStranger(policy: String, rule: String, admits: Bool) throws {
+        let address = try #require(IPAddress("203.0.113.11"))
         let rules = "*filter\n:INPUT \(policy) [0:0]\n-A INPUT \(rule)\nCOMMIT\n"
-        #expect(PlainFirewall.admitsStrangers(toUDPPort: 8_472, on: "eth0", iptables: rules, nft: "") == admits)
+        #expect(PlainFirewall.admitsStrangers(toUDPPort: 8_472, at: address, on: "eth0", iptables: rules, nft: "") == admits)
     }
 
     /// Oracle Cloud's images accept NTP's replies, which might be an overlay's packets.

@@ -12,8 +12,10 @@ extension RouteRow {
         case filter
         /// The guard has dropped packets for this address, which would have left unencrypted.
         case `guard`
-        /// The row is about the machines behind an interface: they were refused, or an upgrade has left them admitted.
+        /// An interface may have the wrong role.
         case interface
+        /// Strangers were refused, as they should be.
+        case outside
         /// The filter opens this port, because a pod listens there.
         case hostNetworkPod
         /// The servers relay between the two workers.
@@ -48,6 +50,7 @@ extension RouteRow.Via: LosslessStringConvertible {
         case .filter: "filter"
         case .guard: "guard"
         case .interface: "interface"
+        case .outside: "outside"
         case .hostNetworkPod: "host-network pod"
         case .servers: "servers"
         case .listener: "listener"
@@ -69,7 +72,7 @@ extension RouteRow.Via: LosslessStringConvertible {
         let candidates: [Self] = [
             .direct, .local, .tunnel, .cni, .filter, .hostNetworkPod, .servers, .listener, .client(last), .server(last),
             .service(last), .node(last), .ordinaryNode(last), .dial(last), .lan, .ownRoute, .gateway(last), .guard,
-            .interface,
+            .interface, .outside,
         ]
         self = candidates.first { $0.description == text } ?? .unknown(text)
     }

@@ -49,6 +49,9 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     /// Whether it is in one of the IPv4 ranges of RFC 1918.
     package var isPrivate: Bool { ipv4.map { $0 >> 24 == 10 || $0 >> 20 == 0xAC1 || $0 >> 16 == 0xC0A8 } ?? false }
 
+    /// Whether it is an IPv4 address that the internet can route.
+    package var isPublicIPv4: Bool { !isIPv6 && isRoutable && !isPrivate && !CIDR.sharedAddresses.contains(self) }
+
     /// Whether it is in fc00::/7, IPv6's counterpart of those (RFC 4193).
     package var isUniqueLocal: Bool { isIPv6 && bytes[0] & 0xfe == 0xfc }
 

@@ -18,6 +18,7 @@ package struct KnownInterface: Sendable, Equatable {
         case cilium = "Cilium"
         case kubeRouter = "kube-router"
         case kubeProxy = "kube-proxy"
+        case nodeLocalDNS = "NodeLocal DNSCache"
         case kubeOVN = "Kube-OVN"
         case antrea = "Antrea"
         case openVSwitch = "Open vSwitch"
@@ -35,17 +36,19 @@ package struct KnownInterface: Sendable, Equatable {
     /// If it is not 0, the `*` stands for at least so many hexadecimal digits. Docker's `br-0a1b2c3d4e5f` has them, and OpenWrt's
     /// `br-wan` only begins alike.
     private let hashLength: Int
+    /// Whether machines without that CNI may have the interface too, as any with the module ipip has `tunl0`.
+    package let isShared: Bool
 
     /// Every Node of Cilium has this interface.
     package static let ciliumHost = "cilium_host"
-    /// Calico uses this interface for IPIP, but any machine with the module ipip has it.
-    private static let sharedIPIP = "tunl0"
 
     package static let all: [KnownInterface] = [
         .init("cni0", .localPods, .flannel),
         .init("flannel*", .overlay, .flannel),
         .init("cali*", .localPods, .calico, hashLength: 1),
-        .init(Self.sharedIPIP, .overlay, .calico),
+        .init("tunl0", .overlay, .calico, isShared: true),
+        .init("bpfin.cali", .localPods, .calico),
+        .init("bpfout.cali", .localPods, .calico),
         .init("vxlan.calico", .overlay, .calico),
         .init("vxlan-v6.calico", .overlay, .calico),
         .init("wireguard.cali", .overlay, .calico),
@@ -57,9 +60,10 @@ package struct KnownInterface: Sendable, Equatable {
         .init("kube-dummy-if", .localPods, .kubeRouter),
         .init("tun-*", .overlay, .kubeRouter, hashLength: 7),
         .init("kube-ipvs0", .localPods, .kubeProxy),
+        .init("nodelocaldns", .localPods, .nodeLocalDNS),
         .init("ovn0", .overlay, .kubeOVN),
         .init("antrea-*", .overlay, .antrea),
-        .init("genev_sys_*", .overlay, .openVSwitch),
+        .init("genev_sys_*", .overlay, .openVSwitch, isShared: true),
         .init("weave", .overlay, .weave),
         .init("docker*", .containers, .docker),
         .init("br-*", .containers, .docker, hashLength: 12),
@@ -75,11 +79,12 @@ package struct KnownInterface: Sendable, Equatable {
     /// The entries of the CNIs.
     package static let ofPods: [KnownInterface] = Self.all.filter { $0.purpose != .containers }
 
-    private init(_ pattern: String, _ purpose: Purpose, _ owner: Owner, hashLength: Int = 0) {
+    private init(_ pattern: String, _ purpose: Purpose, _ owner: Owner, hashLength: Int = 0, isShared: Bool = false) {
         self.pattern = InterfacePattern(pattern)
         self.purpose = purpose
         self.owner = owner
         self.hashLength = hashLength
+        self.isShared = isShared
     }
 
     package static func named(_ name: String) -> KnownInterface? { Self.all.first { $0.includes(name) } }
@@ -93,8 +98,8 @@ package struct KnownInterface: Sendable, Equatable {
 
     /// Whether the interface shows a CNI that may ignore the Node's podCIDR.
     package static func showsOwnPools(_ name: String) -> Bool {
-        guard name != Self.sharedIPIP, let owner = Self.named(name)?.owner else { return false }
-        return owner == .calico || owner == .cilium
+        guard let known = Self.named(name), !known.isShared else { return false }
+        return known.owner == .calico || known.owner == .cilium
     }
 
     private func includes(_ name: String) -> Bool {

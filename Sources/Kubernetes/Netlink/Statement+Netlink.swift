@@ -18,9 +18,8 @@ extension Statement {
         case .outputBridge: [.meta(NFT_META_OIFKIND), .equals(Self.interfaceName("bridge"))]
         case .sourceRouted(let name): [.interfaceToSource, .equals(Self.interfaceName(name))]
         case .nextHop(let set): Self.family(set.family).expressions + [.nextHop(set.family), .lookup(set)]
-        case .sourceOutside(let set):
-            Self.family(set.family).expressions
-                + [.address(set.family, isSource: true), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
+        case .sourceOutside(let set): Self.isOutside(set, isSource: true)
+        case .destinationOutside(let set): Self.isOutside(set, isSource: false)
         // The bits of <linux/netfilter/nf_conntrack_common.h>.
         case .established: [.conntrack(NFT_CT_STATE)] + Self.hasAny(of: .host(UInt32(0x2 | 0x4)))
         case .fromResponder: [.conntrack(NFT_CT_DIRECTION), .equals([1])]
@@ -113,6 +112,11 @@ extension Statement {
     private static func hasNone(of bits: [UInt8]) -> [NetlinkAttribute] {
         let zero = [UInt8](repeating: 0, count: bits.count)
         return [.bitwise(and: bits, xor: zero), .equals(zero)]
+    }
+
+    private static func isOutside(_ set: Ruleset.NamedSet, isSource: Bool) -> [NetlinkAttribute] {
+        Self.family(set.family).expressions
+            + [.address(set.family, isSource: isSource), .lookup(set, .init(NFTA_LOOKUP_FLAGS, .network(NFT_LOOKUP_F_INV)))]
     }
 
     private static func lookup(in set: Ruleset.NamedSet, isSource: Bool) -> [NetlinkAttribute] {

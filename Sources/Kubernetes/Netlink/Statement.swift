@@ -20,6 +20,7 @@ package enum Statement: Equatable, Sendable {
     case destination(in: Ruleset.NamedSet)
     case source(in: Ruleset.NamedSet)
     case sourceOutside(Ruleset.NamedSet)
+    case destinationOutside(Ruleset.NamedSet)
     case destinationPort(ClosedRange<Int>)
     /// The port is that of the connection's first packet, before DNAT.
     case originalDestinationPort(ClosedRange<Int>)
@@ -111,7 +112,8 @@ package enum Statement: Equatable, Sendable {
         switch self {
         case .destination(let set), .source(let set), .nextHop(let set), .sourceOutside(let set), .answeredAt(let set, _),
             .countDestinationPort(let set), .countOriginalDestinationPort(let set), .countDestination(let set),
-            .countSource(let set), .learnOriginalDestination(let set), .translateDestination(let set):
+            .countSource(let set), .destinationOutside(let set), .learnOriginalDestination(let set),
+            .translateDestination(let set):
             set
         default: nil
         }

@@ -21,7 +21,9 @@ extension NodeDevice {
     /// For `status`: the interfaces that have an address or a router; nil while the device is down.
     package var interfaces: [InterfaceStatus]? {
         self.applied?.plan.roles.entries.filter(\.isConnected).map {
-            InterfaceStatus(name: $0.name, role: $0.role.rawValue, reason: "\($0.reason)")
+            InterfaceStatus(
+                name: $0.name, role: $0.role.rawValue,
+                reason: "\($0.reason)" + ($0.ownNetwork == .nobody ? "" : ", private sources admitted"))
         }
     }
 

@@ -79,7 +79,9 @@ class Cluster:
             return []
         place, host = ("w1", self.network.proxy) if self.layout.proxy is Proxy.ON_THE_WORKER else ("proxy", "proxy.example")
         configuration = self.world.directory / "tinyproxy.conf"
-        configuration.write_text(f"Port {PROXY_PORT}\nListen {self.network.proxy}\nLogLevel Warning\n")
+        # A worker tells its proxy's connections from the senders' by their user.
+        configuration.write_text(
+            f"Port {PROXY_PORT}\nListen {self.network.proxy}\nLogLevel Warning\nUser nobody\nGroup nogroup\n")
         self.world.children.start("proxy", [*self.world.launcher(place), "tinyproxy", "-d", "-c", configuration])
         wait_for("the proxy listens", lambda: run(place, f"ss -Hltn sport = :{PROXY_PORT}"))
         return ["--proxy", f"http://{host}:{PROXY_PORT}"]

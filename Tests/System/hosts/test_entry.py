@@ -68,6 +68,34 @@ def test_a_refusal_names_the_key_that_admits_the_lan_and_closing_it_ends_its_con
     assert entered() == 0
 
 
+def test_a_lan_keeps_its_own_ways_and_routes_says_which_are_not_encrypted(world):
+    site = set_up(world)
+    nas = site.w1.lan.machine[4]
+    with network_namespace("w1"), socket.create_connection((nas, 80), 5, (world.node("w1"), 0)) as from_the_node_address:
+        assert from_the_node_address.recv(100).decode() == f"w1-nas {world.node('w1')}"
+        from_the_node_address.sendall(b"!")
+        assert from_the_node_address.recv(1) == b"!"
+
+    def row():
+        assert ask("w1-nas", world.node("c1"), TRANSFER_PORT) == f"c1 {site.w1.uplink.machine[4]}"
+        return interface_rows(world, "w1").get("from lan0")
+
+    assert "unencrypted" in wait_for("routes says so", row)["reason"]
+    give_role(world, "w1", "lan", "lan0")
+    assert ask("w1-nas", world.node("c1"), TRANSFER_PORT) == f"c1 {world.node('w1')}"
+
+
+def test_a_stranger_on_the_line_is_listed_but_no_warning(world):
+    def rows():
+        with door_of("w1") as door:
+            assert not door.routes(site.w1.providers(4)[0], world.node("w2"))
+        return [row for row in world["w1"].routes() if row.get("via") == "outside"]
+
+    site = set_up(world)
+    assert [row["destination"] for row in wait_for("routes lists it", rows)] == ["from eth0"]
+    assert [line for line in doctor(world["w1"], "nodes") if "from eth0" in line] == []
+
+
 def test_the_file_of_an_earlier_version_keeps_its_lan_and_no_later_one(world):
     site = set_up(world)
     file = world["w1"].state / "node-network.json"

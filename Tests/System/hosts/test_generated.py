@@ -15,7 +15,7 @@ from support.doctor import doctor
 from .changes import Changes
 from .conftest import FAST_SEEDS
 from .host import ALLOWED_PORT, BOTH, WEBSITE, Forwarded
-from .parts import KNOWN_BRIDGES, VPN, DefaultRoute, Link, Part, generate
+from .parts import CNI, KNOWN_BRIDGES, DefaultRoute, Link, Part, generate
 from .site import BEHIND_C1, SERVICE, W2_PODS, Site, answer, answers, wait_until_the_daemon_has_looked
 from .stranger import Neighbour, door_of
 from .watch import Watch
@@ -127,13 +127,13 @@ class Journey:
                 assert answer(("w1-pod", far_end, TRANSFER_PORT)) == f"w2 {w1.pods.machine[version]}"
                 for neighbour in *w1.providers(version), *(w1.neighbour(kind, version) for kind in ("pod", "container", "nas")):
                     is_inner = inner.get(neighbour.place, False)
-                    # An ordinary Node stands in the cluster's own network, and its private LANs keep their way to the pods.
-                    is_own_network = is_ordinary and neighbour.place != INTERNET and neighbour.door != "198.19.200.1"
                     if version in self.site.families:
                         found[neighbour, "node_cidr"] = door.routes(neighbour, self.world.node("w2", version))
                         expected[neighbour, "node_cidr"] = is_inner
-                    found[neighbour, "pods"] = door.routes(neighbour, far_end)
-                    expected[neighbour, "pods"] = is_inner or is_own_network
+                    # An ordinary Node's private network keeps its way to the pods, and an unknown overlay is the operator's.
+                    if not (is_ordinary and (w1.may_be_private_network(neighbour) or w1.parts.cni is CNI.UNKNOWN)):
+                        found[neighbour, "pods"] = door.routes(neighbour, far_end)
+                        expected[neighbour, "pods"] = is_inner
                     if version == outer_version and not is_inner and not is_ordinary:
                         found[neighbour, "port"] = door.unwraps(neighbour, overlay, W2_PODS.router[4])
                         expected[neighbour, "port"] = False
@@ -143,14 +143,11 @@ class Journey:
 
     def assert_no_provider_enters_by_the_controller(self):
         c1 = self.site.c1
-        providers = [(provider, version) for version in self.site.families for provider in c1.providers(version)]
-        # Here every line has addresses of 100.64.0.0/10. Without a default route, a controller takes those for Tailscale's.
-        vpns = {c1.uplink.machine[4]} if c1.parts.default_route is DefaultRoute.NONE else set()
-        vpns |= {c1.vpn.machine[4]} if c1.parts.vpn is VPN.SPLIT else set()
+        attempts = [(provider, self.world.node("w2", version)) for version in self.site.families
+                    for provider in c1.providers(version) if not c1.may_be_private_network(provider)]
         with door_of("c1") as door:
             assert door.routes(c1.neighbour("pod", 4), self.world.node("w2"))
-            opened = {provider.door for provider, version in providers if door.routes(provider, self.world.node("w2", version))}
-        assert opened <= vpns
+            assert [attempt for attempt in attempts if door.routes(*attempt)] == []
 
     def assert_doctor_finds_no_fault(self):
         for host in self.site.hosts:

@@ -16,7 +16,10 @@ package enum MachineFindings {
             .init($0, "has limited a link's throughput in the last hour; raise its maximum to 67108864")
         }
         // A stranger who knocks must not be able to mark a machine as unhealthy.
-        let own: [RouteRow] = routes.filter { $0.state != .offline && !($0.via == .interface && $0.state == .refused) }
+        let own: [RouteRow] = routes.filter { row in
+            let isAboutStrangers: Bool = row.state == .refused && (row.via == .interface || row.via == .outside)
+            return row.state != .offline && !isAboutStrangers
+        }
         // Last, because a port scan makes any number of them.
         return findings + own.compactMap { row in row.reason.map { .init(row.destination, $0) } }
     }

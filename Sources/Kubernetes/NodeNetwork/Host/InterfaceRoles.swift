@@ -10,9 +10,9 @@ import Support
 struct InterfaceRoles: Sendable, Equatable {
     /// Why an interface has its role. The first case that applies decides.
     enum Reason: Sendable, Equatable {
+        case cni(KnownInterface.Owner)
         /// `kubernetes.interfaces` lists it.
         case stated
-        case cni(KnownInterface.Owner)
         /// A default route or a gateway is there. That outweighs the name of a container bridge: behind `docker0`, a VPN in a
         /// container leads to other people's machines.
         case router
@@ -26,12 +26,22 @@ struct InterfaceRoles: Sendable, Equatable {
         case unknown
     }
 
+    /// Who counts as the cluster's own network on an outside interface of a controller or an ordinary Node.
+    enum OwnNetwork: Sendable {
+        case nobody
+        case privateSources
+        /// Also those of 100.64.0.0/10.
+        case vpn
+    }
+
     struct Entry: Sendable, Equatable {
         let name: String
         let role: InterfaceRole
         let reason: Reason
+        let hasRouter: Bool
         /// Whether it has an address or a router. A bridge's ports and a pod's veth have neither.
         let isConnected: Bool
+        let ownNetwork: OwnNetwork
     }
 
     /// What nftables needs to know of the interfaces that match a pattern.
@@ -54,12 +64,21 @@ struct InterfaceRoles: Sendable, Equatable {
             Match(pattern: $0, role: $1, mayLeadToOtherNodes: $1 == .pods)
         }
         let routers = Set(facts.flatMap(\.routerInterfaces))
+        let withDefaultRoute = Set(facts.flatMap(\.routes).filter(\.destination.isDefault).flatMap(\.interfaces))
         let withPodRange = Set(facts.flatMap(input.podRanges.interfaces))
         let overlays = Set(facts.flatMap { $0.interfacesToNodes(from: input.nodeAddresses) })
+
+        // No slip in the file may open the cluster or switch the guard off, as `outside: [flannel.1]` or `pods: [e*]` would. So
+        // a CNI's interface keeps its role, and one with a default route can only become `lan`, by its whole name.
+        func statedRole(of name: String) -> InterfaceRole? {
+            guard withDefaultRoute.contains(name) else { return stated.first { $0.pattern.matches(name) }?.role }
+            return input.statedRoles[InterfacePattern(name)].flatMap { [.lan, .outside].contains($0) ? $0 : nil }
+        }
         func classify(_ name: String) -> (InterfaceRole, Reason) {
             let known: KnownInterface? = KnownInterface.named(name)
-            if let match = stated.first(where: { $0.pattern.matches(name) }) { return (match.role, .stated) }
-            if let known, known.purpose != .containers { return (.pods, .cni(known.owner)) }
+            let cni: KnownInterface? = known?.purpose == .containers ? nil : known
+            if let cni, !cni.isShared || statedRole(of: name) == nil { return (.pods, .cni(cni.owner)) }
+            if let role = statedRole(of: name) { return (role, .stated) }
             if routers.contains(name) { return (.outside, .router) }
             if let known { return (.containers, .runtime(known.owner)) }
             if withPodRange.contains(name) { return (.pods, .podRange) }
@@ -69,25 +88,31 @@ struct InterfaceRoles: Sendable, Equatable {
         }
 
         let connected: Set<String> = routers.union(facts[0].addresses.compactMap { facts[0].interfaceNames[$0.interface] })
-        let names: Set<String> = connected.union(facts[0].interfaceNames.values).subtracting([
-            "lo", NodeNetworkSettings.interface,
-        ])
-        self.entries = names.sorted().map { name in
+        let names: Set<String> = connected.union(facts[0].interfaceNames.values)
+        self.entries = names.subtracting(["lo", NodeNetworkSettings.interface]).sorted().map { name in
             let (role, reason): (InterfaceRole, Reason) = classify(name)
-            return Entry(name: name, role: role, reason: reason, isConnected: connected.contains(name))
+            let mayBeOwnNetwork: Bool = !input.isWorker && connected.contains(name) && [.router, .unknown].contains(reason)
+            return Entry(
+                name: name, role: role, reason: reason, hasRouter: routers.contains(name), isConnected: connected.contains(name),
+                ownNetwork: mayBeOwnNetwork
+                    ? OwnNetwork(facts[0].addresses(of: name), hasRouter: routers.contains(name)) : .nobody)
         }
-        let ofCNIs: [Match] = KnownInterface.ofPods.map {
-            Match(pattern: $0.pattern, role: .pods, mayLeadToOtherNodes: $0.purpose == .overlay)
-        }
-        self.matches = stated + self.entries.compactMap(Self.match) + ofCNIs
+        self.matches = Self.matches(for: self.entries, stated: stated)
     }
 
-    /// Nil if a pattern gives the same role.
-    private static func match(for entry: Entry) -> Match? {
-        switch entry.reason {
-        case .stated, .cni: return nil
-        default: return Match(pattern: InterfacePattern(entry.name), role: entry.role, mayLeadToOtherNodes: entry.role == .pods)
+    /// The patterns come in the order of `classify`. Before them stands each interface to which they would give another role.
+    private static func matches(for entries: [Entry], stated: [Match]) -> [Match] {
+        func ofCNIs(areShared: Bool) -> [Match] {
+            KnownInterface.ofPods.filter { $0.isShared == areShared }.map {
+                Match(pattern: $0.pattern, role: .pods, mayLeadToOtherNodes: $0.purpose == .overlay)
+            }
         }
+        let patterns: [Match] = ofCNIs(areShared: false) + stated + ofCNIs(areShared: true)
+        let single: [Entry] = entries.filter { entry in
+            entry.role != patterns.first { $0.pattern.matches(entry.name) }?.role ?? .outside
+        }
+        return single.map { Match(pattern: InterfacePattern($0.name), role: $0.role, mayLeadToOtherNodes: $0.role == .pods) }
+            + patterns
     }
 
     func role(of name: String) -> InterfaceRole { self.matches.first { $0.pattern.matches(name) }?.role ?? .outside }
@@ -108,6 +133,20 @@ struct InterfaceRoles: Sendable, Equatable {
             if isWanted(match) { return wanted("\(match.pattern)") }
             let isException: Bool = self.matches[index...].contains { isWanted($0) && $0.pattern.overlaps(match.pattern) }
             return isException ? exception("\(match.pattern)") : []
+        }
+    }
+}
+
+extension InterfaceRoles.OwnNetwork {
+    /// A private address shows a private network, unless the interface has a public one too: at some hosters, all customers share
+    /// 192.168.128.0/17 on their public line. Without a router, an address in 100.64.0.0/10 is a VPN's, and not a carrier's.
+    fileprivate init(_ addresses: [IPAddress], hasRouter: Bool) {
+        if addresses.contains(where: \.isPublicIPv4) {
+            self = .nobody
+        } else if !hasRouter, addresses.contains(where: CIDR.sharedAddresses.contains) {
+            self = .vpn
+        } else {
+            self = addresses.contains(where: \.isPrivateOrUniqueLocal) ? .privateSources : .nobody
         }
     }
 }

@@ -2,7 +2,7 @@ import Addresses
 import AdminModel
 import Support
 
-/// What the chains of `NodeRules+Entry` have dropped, by interface. Pure.
+/// What was not let into the cluster from outside, by interface. Pure.
 struct OutsideRefusals: Sendable {
     struct Key: Hashable, Sendable {
         let source: IPAddress
@@ -24,19 +24,36 @@ struct OutsideRefusals: Sendable {
             Group(interface: key.interface.flatMap { plan.facts.interfaceNames[$0] }, kind: key.kind)
         }
         let rows: [RouteRow] = groups.compactMap { group, counts in
-            guard group.interface.map({ plan.roles.role(of: $0) == .outside }) ?? true,
+            let entry: InterfaceRoles.Entry? = plan.roles.entries.first { $0.name == group.interface }
+            guard entry?.role ?? .outside == .outside,
                 let busiest = counts.max(by: { ($0.value, "\($1.key.source)") < ($1.value, "\($0.key.source)") })
             else { return nil }
-            let total: Int = counts.map(\.value).reduce(0, +)
-            let packets: String = total == 1 ? "1 packet" : "\(total) packets"
             let senders: String = "\(busiest.key.source)" + (counts.count > 1 ? " and others" : "")
-            let target: String = group.kind == .routed ? "routed into the cluster" : "sent to the overlay's port"
-            let name: String = group.interface ?? "INTERFACE"
-            let reason: String =
-                "refused \(packets) that \(senders) \(target) from outside; only if every machine there may use the cluster, "
-                + "add interfaces: {lan: [\(name)]} under kubernetes in this machine's file, and run gotunnelctl reload"
-            return RouteRow("from \(group.interface ?? "outside")", via: .interface, state: .refused, reason: reason)
+            return Self.row(group.kind, of: counts.map(\.value).reduce(0, +), from: senders, on: entry)
         }
         return rows.sorted { ($0.destination, $0.reason ?? "") < ($1.destination, $1.reason ?? "") }
+    }
+
+    /// Only an interface that nothing is known of may have the wrong role. On the others, refusing strangers is the daily work, and
+    /// advice to admit them would be dangerous.
+    private static func row(
+        _ kind: NodeRules.Refused, of count: Int, from senders: String, on entry: InterfaceRoles.Entry?
+    ) -> RouteRow {
+        let packets: String = count == 1 ? "1 packet" : "\(count) packets"
+        let event: String =
+            switch kind {
+            case .routed: "refused \(packets) that \(senders) routed into the cluster"
+            case .overlay: "refused \(packets) that \(senders) sent to the overlay's port"
+            case .bypassed: "passed \(packets) of \(senders) on to a Node or a listed host unencrypted, outside the tunnel"
+            }
+        let name: String = entry?.name ?? "INTERFACE"
+        let isInDoubt: Bool = kind != .overlay && entry?.reason == .unknown
+        let advice: String =
+            isInDoubt
+            ? "if every machine there may use the cluster, \(RouteRow.advice(toList: name))"
+            : "nothing needs to be done, unless you trust every machine there: interfaces: {lan: [\(name)]} would admit them all"
+        return RouteRow(
+            "from \(entry?.name ?? "outside")", via: isInDoubt ? .interface : .outside, state: .refused,
+            reason: "\(event); \(advice)")
     }
 }

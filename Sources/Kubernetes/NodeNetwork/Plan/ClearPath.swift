@@ -38,6 +38,7 @@ extension NodePlan {
     /// listed host 10.0.0.50: c1's default route would take that address to the provider, unencrypted.
     var privateNetwork: [ClearPath] {
         let others: [IPAddress] = self.assignment.controllers.filter { !self.localAddresses.contains($0) }
+        // k3s may list a cloud controller at its public address too, which says nothing of its site.
         let peerAliases: [IPAddress] = self.assignment.controller?.peerAliases ?? []
         let hasOneSite: Bool = self.distant(among: others).allSatisfy(peerAliases.contains)
         return ClearPath.of(self.facts.routes) { route in
@@ -71,10 +72,14 @@ extension NodePlan {
         route.destination.isDefault && !route.isNull && route.interfaces.allSatisfy(self.hasPrivateAddress)
     }
 
-    /// The private entries of `lan_hosts` to which a controller has no such way.
+    /// The private entries of `lan_hosts` to which a controller has no such way. It may have a virtual address itself, but its own
+    /// pods' address in a wider entry is no way to the hosts there.
     var distantLANHosts: [CIDR] {
-        let network = RangeSet(self.privateNetwork.flatMap(\.destinations) + self.localAddresses.map { CIDR($0) })
-        return self.assignment.lanHosts.map(\.range).filter { $0.network.isPrivate && !network.overlaps($0) }
+        let network = RangeSet(self.privateNetwork.flatMap(\.destinations))
+        return self.assignment.lanHosts.map(\.range).filter { range in
+            let isLocal: Bool = range == CIDR(range.network) && self.localAddresses.contains(range.network)
+            return range.network.isPrivate && !network.overlaps(range) && !isLocal
+        }
     }
 
     /// Whether it is the route to a connected subnet, or one that the operator has made for a single machine. A wider one without

@@ -12,7 +12,7 @@ extension KernelState.Family {
         let sideEffect: String? = plan.lackOfFallback ?? plan.overlapWithPods ?? plan.lackOfLinkMark
         var rows: [RouteRow] = [RouteRow(plan.assignment.address, via: .local, reason: sideEffect)]
         rows += plan.rangeRows(misrouted: misrouted)
-        if plan.family == .ipv4 { rows += plan.input.podPorts.map { RouteRow($0, via: .hostNetworkPod) } + plan.inheritedRows }
+        if plan.family == .ipv4 { rows += plan.input.podPorts.map { RouteRow($0, via: .hostNetworkPod) } + plan.interfaceRows }
         guard plan.input.isWorker else { return rows + plan.lanRows }
         return rows + self.list.entries.flatMap(self.lanRows) + plan.nodeRows(misrouted: misrouted)
     }
@@ -31,6 +31,10 @@ extension RouteRow {
     init(_ destination: some CustomStringConvertible, via: Via?, state: State = .ok, reason: String? = nil) {
         self.init(destination: "\(destination)", kind: .nodeNetwork, via: via, state: state, reason: reason)
     }
+
+    static func advice(toList interface: String) -> String {
+        "add interfaces: {lan: [\(interface)]} under kubernetes in this machine's file, and run gotunnelctl reload"
+    }
 }
 
 extension NodePlan {
@@ -45,13 +49,20 @@ extension NodePlan {
         }
     }
 
-    fileprivate var inheritedRows: [RouteRow] {
-        self.roles.entries.filter { $0.reason == .inherited && $0.isConnected }.map { entry in
-            let reason: String =
-                "every machine there may route into the cluster, as before version 0.8.0; to keep that, add interfaces: "
-                + "{lan: [\(entry.name)]} under kubernetes in this machine's file, or outside in place of lan to end it, "
-                + "and run gotunnelctl reload"
-            return RouteRow("from \(entry.name)", via: .interface, reason: reason)
+    /// The roles that an upgrade has left, and those that the file states in vain.
+    fileprivate var interfaceRows: [RouteRow] {
+        self.roles.entries.filter(\.isConnected).compactMap { entry in
+            var reason: String?
+            if entry.reason == .inherited {
+                reason =
+                    "every machine there may route into the cluster, as before version 0.8.0; to keep that, "
+                    + "\(RouteRow.advice(toList: entry.name)); outside in place of lan ends it"
+            } else if let stated = self.input.statedRoles[InterfacePattern(entry.name)], stated != entry.role {
+                reason =
+                    "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); "
+                    + "remove it from kubernetes.interfaces"
+            }
+            return reason.map { RouteRow("from \(entry.name)", via: .interface, reason: $0) }
         }
     }
 

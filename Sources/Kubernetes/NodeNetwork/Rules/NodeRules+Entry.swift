@@ -11,9 +11,11 @@ import Support
 /// Controllers and ordinary Nodes stand in the cluster's own network, and make an exception for it. Every packet is checked, so a
 /// connection ends when its interface becomes outside.
 extension NodeRules {
-    /// The rules count each kind by source.
+    /// What becomes of a packet from outside. The rules count each kind by source.
     enum Refused: String, CaseIterable {
         case routed, overlay
+        /// The packet was for a Node or a listed host, and has kept the way that it had without gotunnel.
+        case bypassed
 
         func set(_ family: AddressFamily) -> Ruleset.NamedSet { .init(countingAddresses: "outside_\(self.rawValue)", family) }
     }
@@ -57,16 +59,15 @@ extension NodeRules {
         return [[.source(in: family.hosts)]] + (announced.isEmpty ? [] : [[.source(in: others)]])
     }
 
-    /// Matches private sources on each interface that has a private address, unless the operator has called it outside. A rented
-    /// machine with only 203.0.113.11 so admits no other customer of its hoster, whichever source that one chooses.
     private func fromPrivateNetworks(_ family: AddressFamily) -> [Ruleset.Rule] {
-        self.roles.entries.filter { $0.isConnected && $0.role == .outside && $0.reason != .stated }.compactMap { entry in
-            let own: [IPAddress] = self.families[0].plan.facts.addresses(of: entry.name).filter { AddressFamily($0) == family }
-            // Without a router, shared addresses are those of a VPN such as Tailscale, and not a carrier's.
-            let isVPN: Bool = entry.reason != .router && own.contains(where: CIDR.sharedAddresses.contains)
-            guard isVPN || own.contains(where: \.isPrivateOrUniqueLocal) else { return nil }
-            let ranges: [CIDR] = CIDR.privateRanges + (isVPN ? [CIDR.sharedAddresses] : [])
-            return [.inputInterface(entry.name), .source(in: .init(isVPN ? "vpn" : "private", family, ranges: ranges))]
+        self.roles.entries.compactMap { entry in
+            let sources: Ruleset.NamedSet? =
+                switch entry.ownNetwork {
+                case .nobody: nil
+                case .privateSources: .init("private", family, ranges: CIDR.privateRanges)
+                case .vpn: .init("vpn", family, ranges: CIDR.privateRanges + [CIDR.sharedAddresses])
+                }
+            return sources.map { [.inputInterface(entry.name), .source(in: $0)] }
         }
     }
 

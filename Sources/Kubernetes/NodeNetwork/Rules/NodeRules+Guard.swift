@@ -29,6 +29,21 @@ extension NodeRules {
         if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
         self.add(.init("guard", .filter, .postrouting, priority: 0, rules))
         self.addLeak()
+        if self.input.isWorker, !self.unlistedInterfaces.isEmpty { self.addBypassed() }
+    }
+
+    /// These are outside only for lack of a better role.
+    private var unlistedInterfaces: [String] { self.roles.entries.filter { $0.isConnected && $0.reason == .unknown }.map(\.name) }
+
+    /// A machine behind this one keeps the way that it had to a Node's public address. If that is a container on a bridge of an
+    /// unknown name, the operator should learn that its packets are not encrypted.
+    private mutating func addBypassed() {
+        let counting: [Ruleset.Rule] = self.each { family in
+            Self.matches(of: family) { $0.way == .tunnel && $0.selection != .everything }.map {
+                $0 + [.countSource(in: Refused.bypassed.set(family.family)), .return]
+            }
+        }
+        self.add(.init("bypassed", counting))
     }
 
     private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 }
@@ -56,10 +71,8 @@ extension NodeRules {
         }
         // A connection that began in the tunnel may have outlived its entry. At its first packet, NAT may yet choose another source.
         let afterFirstPacket: [Ruleset.Rule] = [[.confirmed], [.transport(.tcp), .tcpAcknowledgement]]
-        for interface in self.machineInterfaces {
-            rules += afterFirstPacket.map {
-                [.outputInterface(interface), .answeredAt(family.own, isReply: false)] + $0 + [Self.leak]
-            }
+        for way in self.waysOut(family) {
+            rules += afterFirstPacket.map { way + [.answeredAt(family.own, isReply: false)] + $0 + [Self.leak] }
         }
         rules += Self.exemptions(for: family.list.clearPaths(family.plan.facts), family.family)
         // `listed` would replace the mark by which a CNI tells a pod's caller.
@@ -69,6 +82,7 @@ extension NodeRules {
                 exception: { _ in [] })
         }
         let isListed = Statement.destination(in: family.listed)
+        rules += self.unlistedInterfaces.map { [.inputInterface($0), isListed, .jump("bypassed")] }
         return rules + [[isListed, .jump("listed")], [isListed, self.isMarked, Self.leak]]
     }
 

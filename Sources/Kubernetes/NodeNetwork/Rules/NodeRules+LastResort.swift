@@ -13,17 +13,18 @@ extension NodeRules {
         // In the hook `output`, a packet still has the interface that it had before DNAT or interception.
         var rules: [Ruleset.Rule] = [[.destinationNAT, .return], [.mark(self.input.intercept.mark), .return]]
         // A link without its mark, as beside another program's rule for that mark, would wait for itself in the tunnel.
-        rules += self.each { family in family.toLinkEndpoint.map { [[.source(in: family.own)] + $0 + [Self.noRoute]] } ?? [] }
+        rules += self.families.compactMap(\.toLinkEndpoint).map { $0 + [Self.noRoute] }
         rules += self.each {
             [[.destination(in: $0.nodes), .return], [.source(in: $0.own), .destination(in: $0.hosts), .return]]
         }
         rules += self.each { Self.matches(of: $0) { $0.lanHost != nil } }.map { $0 + [.return] }
         // Such a segment belongs to a connection that has lost its route, and that goes on when the route is back.
-        rules.append([.transport(.tcp), .tcpAcknowledgement, .drop])
+        let waiting: Ruleset.Rule = [.transport(.tcp), .tcpAcknowledgement, .drop]
+        rules.append(waiting)
         rules += self.each { [[.destination(in: $0.hosts), .return]] }
         self.add(.init("unrouted", rules + [[Self.noRoute]]))
         // An ICMPv6 error would end a connection attempt only at its first retransmission.
-        self.add(.init("no_route", [[.family(.ipv6), .transport(.tcp), .reject(.tcp)], [.rejectAsUnrouted]]))
+        self.add(.init("no_route", [waiting, [.family(.ipv6), .transport(.tcp), .reject(.tcp)], [.rejectAsUnrouted]]))
         self.add(.init("default_output", .filter, .output, priority: 0, entering.map { $0 + [.unanswered, .goto("unrouted")] }))
         // Packets that conntrack knows are not masqueraded, and are none of the servers' business.
         let own: [Ruleset.Rule] = self.each { [[.source(in: $0.own), .return]] }

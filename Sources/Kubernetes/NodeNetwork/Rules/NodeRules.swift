@@ -105,6 +105,17 @@ struct NodeRules {
     /// The interfaces that lead to other machines, rather than to pods or containers.
     var machineInterfaces: [String] { self.roles.names(.lan, .outside) }
 
+    /// Each rule matches a way that a packet for the device could take once its route is gone. A connected subnet behind this
+    /// machine is none: a program may well call 192.168.7.2 on `eth1` from the node address.
+    func waysOut(_ family: Family) -> [Ruleset.Rule] {
+        let subnets: [CIDR] = family.plan.facts.addresses.map(\.subnet).sorted(by: CIDR.precedes)
+        let isBeyond = Statement.destinationOutside(.init("connected", family.family, ranges: subnets))
+        return self.roles.entries.filter(\.isConnected).compactMap { entry in
+            if entry.hasRouter, entry.role != .pods { return [.outputInterface(entry.name)] }
+            return entry.role == .outside ? [.outputInterface(entry.name), isBeyond] : nil
+        }
+    }
+
     /// No other source than this machine's would get a reply.
     private mutating func addSourceNAT() {
         var early: [Ruleset.Rule] = []
@@ -120,8 +131,8 @@ struct NodeRules {
         }
         if self.input.isWorker {
             // A UDP socket that was connected by the route of last resort keeps the node address when the real route comes.
-            for interface in self.machineInterfaces {
-                late += self.each { [[.outputInterface(interface), .source(in: $0.own), .transport(.udp), .masquerade]] }
+            late += self.each { family in
+                self.waysOut(family).map { $0 + [.source(in: family.own), .transport(.udp), .masquerade] }
             }
         }
         // Before kube-proxy and the CNI. On a device without an address, their masquerading would take any interface's.

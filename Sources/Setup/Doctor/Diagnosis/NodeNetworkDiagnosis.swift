@@ -49,7 +49,7 @@ enum NodeNetworkDiagnosis {
     /// A worker that is offline is no fault of this machine. One whose Node has another address can never be reached. Without IPv6,
     /// a Node still works.
     private static func problem(of row: RouteRow) -> Finding? {
-        guard let reason = row.reason else { return nil }
+        guard let reason = row.reason, row.via != .outside else { return nil }
         guard let worker = row.client else {
             let isCount: Bool = row.via == .filter || row.via == .guard || row.via == .interface
             return Finding(.nodes, row.state == .ok || isCount || row.isIPv6 ? .warning : .fault, about: row.destination, reason)

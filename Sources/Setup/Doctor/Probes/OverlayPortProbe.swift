@@ -27,11 +27,12 @@ enum OverlayPortProbe {
             (role(of: $0) == .pods || KnownInterface.leadsToPods($0.name)) && !($0.vxlanSource?.isIPv6 ?? false)
         }
         var open: [OpenOverlayPort] = []
-        for interface in interfaces where role(of: interface) == .outside {
+        for interface in interfaces where [.outside, .lan].contains(role(of: interface)) {
             let own: [IPAddress] = addresses.filter { $0.interface == interface.index }.map(\.address)
-            guard let address = own.filter(Self.isPublicIPv4).min(by: { $0.description < $1.description }) else { continue }
+            guard let address = own.filter(\.isPublicIPv4).min(by: { $0.description < $1.description }) else { continue }
             for device in devices {
-                guard let port = device.tunnelPort, await PlainFirewall.admitsStrangers(toUDPPort: port, on: interface.name)
+                guard let port = device.tunnelPort,
+                    await PlainFirewall.admitsStrangers(toUDPPort: port, at: address, on: interface.name)
                 else {
                     continue
                 }
@@ -39,9 +40,5 @@ enum OverlayPortProbe {
             }
         }
         return open
-    }
-
-    private static func isPublicIPv4(_ address: IPAddress) -> Bool {
-        !address.isIPv6 && address.isRoutable && !address.isPrivate && !CIDR.sharedAddresses.contains(address)
     }
 }

@@ -1,14 +1,14 @@
 extension FilterTable {
     private static let iptablesFields: [String: Field] = [
         "-i": .input, "-o": .output, "-p": .transport, "--dport": .port, "--dports": .port, "--mark": .mark, "--state": .state,
-        "--ctstate": .state, "-s": .source, "--match-set": .source,
+        "--ctstate": .state, "-s": .source, "--match-set": .source, "-d": .destination,
     ]
     private static let nftFields: [String: Field] = [
         "iif": .input, "iifname": .input, "oif": .output, "oifname": .output, "meta l4proto": .transport,
         "ip protocol": .transport,
         "tcp dport": .port, "udp dport": .port, "th dport": .port, "meta mark": .mark, "ct state": .state,
         "meta nfproto": .family,
-        "meta protocol": .family, "ip saddr": .source,
+        "meta protocol": .family, "ip saddr": .source, "ip daddr": .destination,
     ]
 
     /// Parses the output of `iptables-save -t filter`.

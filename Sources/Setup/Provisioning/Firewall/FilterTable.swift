@@ -1,3 +1,5 @@
+import Addresses
+
 /// A table of iptables or nftables, as far as it is needed to tell what happens to the first packet of a connection. Pure.
 ///
 /// A rule can depend on what is unknown, such as the source. A packet counts as blocked only if no such rule could accept it.
@@ -13,10 +15,12 @@ struct FilterTable {
         var mark: UInt32 = 0
         /// Whether its source is one that no rule names. Otherwise the source is unknown.
         var isFromStranger: Bool = false
+        /// Nil if it is unknown.
+        var destination: IPAddress?
     }
 
     enum Field {
-        case input, output, transport, port, mark, state, family, source, unknown
+        case input, output, transport, port, mark, state, family, source, destination, unknown
     }
 
     struct Condition {
@@ -133,6 +137,9 @@ extension FilterTable.Condition {
         case .mark:
             let numbers: [UInt32] = value.split(separator: "/").compactMap { UInt32($0.trimmingPrefix("0x"), radix: 16) }
             return numbers.first.map { packet.mark & (numbers.dropFirst().first ?? .max) == $0 }
+        case .destination:
+            guard let range = CIDR(value) ?? IPAddress(value).map({ CIDR($0) }) else { return nil }
+            return packet.destination.map(range.contains)
         case .source, .unknown: return nil
         }
     }

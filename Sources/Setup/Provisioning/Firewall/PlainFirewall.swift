@@ -1,3 +1,4 @@
+import Addresses
 import Settings
 import Support
 
@@ -31,14 +32,17 @@ package enum PlainFirewall {
     }
 
     /// Whether no rule keeps an unknown machine from the port. Needs root.
-    package static func admitsStrangers(toUDPPort port: Int, on interface: String) async -> Bool {
+    package static func admitsStrangers(toUDPPort port: Int, at address: IPAddress, on interface: String) async -> Bool {
         let (iptables, nft): (String, String) = await Self.listings()
-        return Self.admitsStrangers(toUDPPort: port, on: interface, iptables: iptables, nft: nft)
+        return Self.admitsStrangers(toUDPPort: port, at: address, on: interface, iptables: iptables, nft: nft)
     }
 
-    static func admitsStrangers(toUDPPort port: Int, on interface: String, iptables text: String, nft: String) -> Bool {
+    static func admitsStrangers(
+        toUDPPort port: Int, at address: IPAddress, on interface: String, iptables text: String, nft: String
+    ) -> Bool {
         let iptables = FilterTable(iptables: text)
-        let packet = FilterTable.Packet(input: interface, transport: "udp", port: port, isFromStranger: true)
+        let packet = FilterTable.Packet(
+            input: interface, transport: "udp", port: port, isFromStranger: true, destination: address)
         return ([iptables] + Self.tables(nft: nft, besides: iptables)).allSatisfy { $0.block(of: packet) == nil }
     }
 
