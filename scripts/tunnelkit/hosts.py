@@ -27,7 +27,7 @@ def has_route(host: str, text: str) -> bool:
     return text in run(host, "ip route", "ip -6 route")
 
 
-def ruleset(host: str, options: str = "") -> str:
+def ruleset(host: str | Path, options: str = "") -> str:
     """The listing of nftables, from a moment at which no daemon is replacing a table."""
     def settled() -> list[str]:
         listing: str = run(host, f"nft {options} list ruleset")
@@ -44,7 +44,7 @@ def kernel_state(host: str) -> str:
     return run(host, "ip -4 route show table all", "ip -4 rule") + ruleset(host) + lasting
 
 
-def _add_counter(place: str, table: str, hook: str, match: str) -> Callable[[], int]:
+def _add_counter(place: str | Path, table: str, hook: str, match: str) -> Callable[[], int]:
     run(place, f"nft table {table} {{ chain count {{ type filter hook {hook} priority -450 ; {match} counter ; }} ; }}")
     return lambda: int(re.findall(r"counter packets (\d+)", run(place, f"nft list table {table}"))[0])
 
@@ -55,7 +55,7 @@ def count_packets(place: str, hook: str, match: str, family: str = "ip") -> Call
 
 
 @contextmanager
-def counting(place: str, hook: str, match: str, family: str = "ip") -> Iterator[Callable[[], int]]:
+def counting(place: str | Path, hook: str, match: str, family: str = "ip") -> Iterator[Callable[[], int]]:
     """As `count_packets`, but its table goes with the block."""
     table = f"{family} count{secrets.token_hex(4)}"
     try:
