@@ -56,6 +56,20 @@ import Testing
         #expect(self.machine.state.ipv4.rows().contains { $0.via == .interface } == (stated != role))
     }
 
+    @Test func aWildcardClosesALineButLeavesCalicosTunnelAlone() {
+        var controller = Machine.controller()
+        controller.add("10.244.0.0", length: 32, on: "tunl0")
+        controller.give(.outside, to: "eth*", "tun*")
+        #expect(controller.plan.roles.entries.map(\.role) == [.outside, .pods])
+        #expect(controller.plan.roles.entries.map(\.ownNetwork) == [.nobody, .nobody])
+    }
+
+    @Test mutating func aContainerBridgeWithARouterIsClosedButInDoubt() {
+        self.machine.add("172.17.0.1", on: "docker0")
+        self.machine.route("0.0.0.0/0", via: "172.17.0.2", on: "docker0")
+        #expect(self.machine.plan.roles.entries.map(\.likelyRole) == [.containers, nil])
+    }
+
     @Test func aControllersOwnNetworkIsPrivateAndNotOnItsPublicLine() {
         var rented = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1")
         rented.networks.addresses.insert(.init(ip("192.168.130.11"), subnet: cidr("192.168.128.0/17"), interface: 2))

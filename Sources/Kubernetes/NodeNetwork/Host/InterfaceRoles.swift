@@ -42,6 +42,12 @@ struct InterfaceRoles: Sendable, Equatable {
         /// Whether it has an address or a router. A bridge's ports and a pod's veth have neither.
         let isConnected: Bool
         let ownNetwork: OwnNetwork
+
+        /// The role that the operator may well want in place of `outside`; nil if that is certain enough.
+        var likelyRole: InterfaceRole? {
+            if self.reason == .unknown { return .lan }
+            return self.reason == .router && KnownInterface.named(self.name)?.purpose == .containers ? .containers : nil
+        }
     }
 
     /// What nftables needs to know of the interfaces that match a pattern.
@@ -68,16 +74,20 @@ struct InterfaceRoles: Sendable, Equatable {
         let withPodRange = Set(facts.flatMap(input.podRanges.interfaces))
         let overlays = Set(facts.flatMap { $0.interfacesToNodes(from: input.nodeAddresses) })
 
-        // No slip in the file may open the cluster or switch the guard off, as `outside: [flannel.1]` or `pods: [e*]` would. So
-        // a CNI's interface keeps its role, and one with a default route can only become `lan`, by its whole name.
+        // No slip in the file may open the cluster or switch the guard off, as `outside: [flannel.1]` or `lan: [e*]` would. So a
+        // CNI's interface keeps its role, and one with a default route becomes inner only as `lan`, by its whole name.
         func statedRole(of name: String) -> InterfaceRole? {
-            guard withDefaultRoute.contains(name) else { return stated.first { $0.pattern.matches(name) }?.role }
-            return input.statedRoles[InterfacePattern(name)].flatMap { [.lan, .outside].contains($0) ? $0 : nil }
+            let role: InterfaceRole? = stated.first { $0.pattern.matches(name) }?.role
+            guard withDefaultRoute.contains(name), role != .outside else { return role }
+            return input.statedRoles[InterfacePattern(name)] == .lan ? .lan : nil
         }
         func classify(_ name: String) -> (InterfaceRole, Reason) {
             let known: KnownInterface? = KnownInterface.named(name)
-            let cni: KnownInterface? = known?.purpose == .containers ? nil : known
-            if let cni, !cni.isShared || statedRole(of: name) == nil { return (.pods, .cni(cni.owner)) }
+            if let known, known.purpose != .containers {
+                // `tun*` is meant for a VPN, and not for Calico's `tunl0`.
+                let isDisowned: Bool = known.isShared && input.statedRoles[InterfacePattern(name)] != nil
+                if !isDisowned { return (.pods, .cni(known.owner)) }
+            }
             if let role = statedRole(of: name) { return (role, .stated) }
             if routers.contains(name) { return (.outside, .router) }
             if let known { return (.containers, .runtime(known.owner)) }
@@ -102,12 +112,10 @@ struct InterfaceRoles: Sendable, Equatable {
 
     /// The patterns come in the order of `classify`. Before them stands each interface to which they would give another role.
     private static func matches(for entries: [Entry], stated: [Match]) -> [Match] {
-        func ofCNIs(areShared: Bool) -> [Match] {
-            KnownInterface.ofPods.filter { $0.isShared == areShared }.map {
-                Match(pattern: $0.pattern, role: .pods, mayLeadToOtherNodes: $0.purpose == .overlay)
-            }
+        let ofCNIs: [Match] = KnownInterface.ofPods.map {
+            Match(pattern: $0.pattern, role: .pods, mayLeadToOtherNodes: $0.purpose == .overlay)
         }
-        let patterns: [Match] = ofCNIs(areShared: false) + stated + ofCNIs(areShared: true)
+        let patterns: [Match] = ofCNIs + stated
         let single: [Entry] = entries.filter { entry in
             entry.role != patterns.first { $0.pattern.matches(entry.name) }?.role ?? .outside
         }

@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import Settings
 import Support
 
 /// What was not let into the cluster from outside, by interface. Pure.
@@ -34,7 +35,7 @@ struct OutsideRefusals: Sendable {
         return rows.sorted { ($0.destination, $0.reason ?? "") < ($1.destination, $1.reason ?? "") }
     }
 
-    /// Only an interface that nothing is known of may have the wrong role. On the others, refusing strangers is the daily work, and
+    /// Only some interfaces may have the wrong role. On the others, refusing strangers is the daily work, and
     /// advice to admit them would be dangerous.
     private static func row(
         _ kind: NodeRules.Refused, of count: Int, from senders: String, on entry: InterfaceRoles.Entry?
@@ -47,13 +48,12 @@ struct OutsideRefusals: Sendable {
             case .bypassed: "passed \(packets) of \(senders) on to a Node or a listed host unencrypted, outside the tunnel"
             }
         let name: String = entry?.name ?? "INTERFACE"
-        let isInDoubt: Bool = kind != .overlay && entry?.reason == .unknown
-        let advice: String =
-            isInDoubt
-            ? "if every machine there may use the cluster, \(RouteRow.advice(toList: name))"
-            : "nothing needs to be done, unless you trust every machine there: interfaces: {lan: [\(name)]} would admit them all"
-        return RouteRow(
-            "from \(entry?.name ?? "outside")", via: isInDoubt ? .interface : .outside, state: .refused,
-            reason: "\(event); \(advice)")
+        guard kind != .overlay, let role = entry?.likelyRole else {
+            let advice =
+                "nothing needs to be done, unless you trust every machine there: interfaces: {lan: [\(name)]} admits them all"
+            return RouteRow("from \(entry?.name ?? "outside")", via: .outside, state: .refused, reason: "\(event); \(advice)")
+        }
+        let advice: String = "if every machine there may use the cluster, \(RouteRow.advice(toList: name, as: role))"
+        return RouteRow("from \(name)", via: .interface, state: .refused, reason: "\(event); \(advice)")
     }
 }

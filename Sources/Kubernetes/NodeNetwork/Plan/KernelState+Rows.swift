@@ -32,8 +32,9 @@ extension RouteRow {
         self.init(destination: "\(destination)", kind: .nodeNetwork, via: via, state: state, reason: reason)
     }
 
-    static func advice(toList interface: String) -> String {
-        "add interfaces: {lan: [\(interface)]} under kubernetes in this machine's file, and run gotunnelctl reload"
+    static func advice(toList interface: String, as role: InterfaceRole) -> String {
+        "add interfaces: {\(role): [\(interface)]} under kubernetes in this machine's file, and run gotunnelctl reload; "
+            + "if not, list it as outside"
     }
 }
 
@@ -55,8 +56,8 @@ extension NodePlan {
             var reason: String?
             if entry.reason == .inherited {
                 reason =
-                    "every machine there may route into the cluster, as before version 0.8.0; to keep that, "
-                    + "\(RouteRow.advice(toList: entry.name)); outside in place of lan ends it"
+                    "every machine there may route into the cluster, as before version 0.8.0; if you want that, "
+                    + RouteRow.advice(toList: entry.name, as: .lan)
             } else if let stated = self.input.statedRoles[InterfacePattern(entry.name)], stated != entry.role {
                 reason =
                     "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); "
@@ -82,8 +83,12 @@ extension NodePlan {
         let links: [IPAddress] = self.input.links.addresses
         return self.otherNodes.map { node in
             guard !self.localAddresses.contains(node) else {
-                let reason =
-                    "it is this machine's own address or gateway, so connections there do not enter the tunnel; renumber either network"
+                // A reinstalled agent of k3s registers with the LAN address, and so looks like another Node.
+                let ownNode: String =
+                    self.facts.networks.has(node) ? "if that Node is this machine, repeat gotunnelctl join; otherwise " : ""
+                let reason: String =
+                    "it is this machine's own address or gateway, so connections there do not enter the tunnel; "
+                    + "\(ownNode)renumber either network"
                 return RouteRow(node, via: nil, state: .refused, reason: reason)
             }
             if let failure = misrouted[CIDR(node)] { return RouteRow(node, via: .tunnel, state: .offline, reason: failure) }

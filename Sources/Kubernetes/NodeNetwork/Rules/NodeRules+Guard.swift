@@ -32,8 +32,8 @@ extension NodeRules {
         if self.input.isWorker, !self.unlistedInterfaces.isEmpty { self.addBypassed() }
     }
 
-    /// These are outside only for lack of a better role.
-    private var unlistedInterfaces: [String] { self.roles.entries.filter { $0.isConnected && $0.reason == .unknown }.map(\.name) }
+    /// These may be outside by mistake.
+    private var unlistedInterfaces: [String] { self.roles.entries.filter { $0.isConnected && $0.likelyRole != nil }.map(\.name) }
 
     /// A machine behind this one keeps the way that it had to a Node's public address. If that is a container on a bridge of an
     /// unknown name, the operator should learn that its packets are not encrypted.

@@ -111,8 +111,11 @@ struct NodeRules {
         let subnets: [CIDR] = family.plan.facts.addresses.map(\.subnet).sorted(by: CIDR.precedes)
         let isBeyond = Statement.destinationOutside(.init("connected", family.family, ranges: subnets))
         return self.roles.entries.filter(\.isConnected).compactMap { entry in
-            if entry.hasRouter, entry.role != .pods { return [.outputInterface(entry.name)] }
-            return entry.role == .outside ? [.outputInterface(entry.name), isBeyond] : nil
+            switch (entry.role, entry.hasRouter) {
+            case (.outside, true), (.lan, true): [.outputInterface(entry.name)]
+            case (.outside, false), (.containers, true): [.outputInterface(entry.name), isBeyond]
+            default: nil
+            }
         }
     }
 
