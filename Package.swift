@@ -25,8 +25,8 @@ let strict: [SwiftSetting] = [
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
-    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "PacketTrace", "Provisioning", "Recovery", "Settings", "Systemd",
-    "gotunnelctl",
+    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery", "Settings",
+    "Systemd", "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -263,6 +263,12 @@ let package = Package(
                 "Provisioning", "Settings", "Support", "Yams",
             ]),
         library(
+            "MachineSetup", in: .setup,
+            [
+                "Addresses", "AdminClient", "AdminModel", "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Netlink",
+                "Provisioning", "Settings", "Support", "TunnelWire",
+            ]),
+        library(
             "Provisioning", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Netlink", "Settings",
@@ -287,9 +293,9 @@ let package = Package(
             "gotunnelctl", in: .programs,
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterRecords", "Daemon", "DaemonCommands", "Doctor",
-                "Enrolment", "Identity", "KubernetesSetup", "Netlink", "Provisioning", "Recovery", "Settings", "Support",
-                "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging", "NIOCore",
-                "NIOPosix",
+                "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "Netlink", "Provisioning", "Recovery", "Settings",
+                "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging",
+                "NIOCore", "NIOPosix",
             ]),
 
         // The test harness.
@@ -347,6 +353,7 @@ let package = Package(
             "KubernetesSetupTests",
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings", "AsyncHTTPClient", "NIOCore"]),
+        tests("MachineSetupTests", ["AdminModel", "Doctor", "MachineSetup", "Netlink", "Provisioning", "Settings", "TestKit"]),
         tests("PacketTraceTests", ["Addresses", "Netlink", "PacketTrace"]),
         tests(
             "ProvisioningTests",

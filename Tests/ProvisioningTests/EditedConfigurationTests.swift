@@ -21,7 +21,7 @@ import Testing
         let existing = try worker { ($0 + "  links: 1  # mine\n").replacing("\n", with: newline) }
         let plan = try moved(existing)
         #expect(try existing.after(plan).configuration == existing.configuration?.replacing("203.0.113.11", with: "198.51.100.1"))
-        #expect(try !plan.steps().contains { $0.summary.hasPrefix("save") })
+        #expect(try !plan.fileSteps().contains { $0.summary.hasPrefix("save") })
     }
 
     @Test func anAddedAddressStaysUnlessAnOptionReplacesIt() throws {
@@ -34,7 +34,7 @@ import Testing
             ])
         let plan = try moved(existing, explicit: true)
         #expect(try existing.after(plan).serverAddresses.map(\.description) == ["198.51.100.1:17000"])
-        #expect(try plan.steps().contains { $0.summary == "save /etc/gotunnel/client.yaml" })
+        #expect(try plan.fileSteps().contains { $0.summary == "save /etc/gotunnel/client.yaml" })
     }
 
     @Test func aFileInFlowStyleIsRewrittenAndSaved() throws {
@@ -44,14 +44,14 @@ import Testing
         let plan = try moved(existing)
         let client = try #require(existing.after(plan).settings.client)
         #expect(client.links == 3 && client.servers.map(\.description) == ["198.51.100.1:17000"])
-        #expect(try plan.steps().contains { $0.summary == "save /etc/gotunnel/client.yaml" })
+        #expect(try plan.fileSteps().contains { $0.summary == "save /etc/gotunnel/client.yaml" })
     }
 
     @Test func whatCannotTakeEffectIsNamed() throws {
         expectRefusal(.configuration, "not valid YAML") { try moved(worker { $0 + "  links: [\n" }) }
         var existing = try joinedWorker()
         existing.dropIns = ["client.d/a.yaml": "client: {server_addrs: [lb.example.org:443]}"]
-        #expect(try moved(existing).steps().contains { $0.summary == "set client.server_addrs" })
+        #expect(try moved(existing).fileSteps().contains { $0.summary == "set client.server_addrs" })
         expectRefusal(.configuration, "client.d/a.yaml sets client.server_addrs") { try moved(existing, explicit: true) }
     }
 

@@ -15,7 +15,7 @@ import Testing
 
     @Test func theCredentialsGoOnlyIntoPrivateFiles() throws {
         var holders: [String: UInt32] = [:]
-        for case .file(let path, let contents, let mode, _) in try plan().steps() where contents.contains("etcd-password-1") {
+        for case .file(let path, let contents, let mode, _) in try plan().fileSteps() where contents.contains("etcd-password-1") {
             holders[path] = mode
         }
         #expect(holders == ["/etc/gotunnel/secrets/etcd-password": 0o600])

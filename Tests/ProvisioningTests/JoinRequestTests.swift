@@ -67,7 +67,7 @@ import Testing
         #expect(request.name == "w2" && request.completed == nil)
         record.name = request.name
         let plan = try SetupPlan.worker(clone, record: record, token: request.token)
-        #expect(try plan.steps().contains { $0.summary == "remove /var/lib/gotunnel/client/installation-id" })
+        #expect(try plan.fileSteps().contains { $0.summary == "remove /var/lib/gotunnel/client/installation-id" })
         #expect(try clone.after(plan).settings.client?.name == "w2")
     }
 }

@@ -13,7 +13,6 @@ import Testing
     private final class Host: SetupConsole {
         var replies: [Result<JoinAnswer, EnrolmentError>]
         var proxy: ProxyURL?
-        var checks: [Step] = []
         var sentTokens: [String] = []
 
         init(_ replies: Result<JoinAnswer, EnrolmentError>...) { self.replies = replies }
@@ -53,8 +52,8 @@ import Testing
             do {
                 result = .success(
                     try await request.send(
-                        invitation, assuming: request.assumedRecord(invitation, mode: mode), after: host.checks,
-                        isDryRun: isDryRun, deadline: .now + time, console: host, by: host.send))
+                        invitation, assuming: request.assumedRecord(invitation, mode: mode), isDryRun: isDryRun,
+                        deadline: .now + time, console: host, by: host.send))
             } catch { result = .failure(error) }
             return Attempt(result: result, keepsToken: FileChanges.exists(existing.machine.pendingJoin(of: .client)))
         }
@@ -77,12 +76,6 @@ import Testing
         #expect(record.podNetwork == nil)
     }
 
-    @Test func aDeclinedOfferIsLeftOutAndTheJoinContinues() async throws {
-        let (host, step) = (Host(.success(answer)), Step.task("change") { throw SetupError(.unavailable, "it ran") })
-        host.checks = [.offer(step, question: "Change?", details: "", otherwise: "declined")]
-        #expect(try await join(host).error == nil)
-    }
-
     @Test func aProxyFromTheEnvironmentIsWrittenDown() async throws {
         let host = Host(.success(answer))
         host.proxy = try ProxyURL("proxy:3128")
@@ -90,13 +83,6 @@ import Testing
         let plan = try joined.plan(as: .worker, proxy: nil, websocketCA: nil)
         #expect(try joined.existing.after(plan).configuration?.contains("http://proxy:3128") == true)
         #expect(joined.remarks(after: plan).first?.hasPrefix("The proxy http://proxy:3128 from the environment") == true)
-    }
-
-    @Test func aDeclinedQuestionDoesNotUseUpTheInvitation() async throws {
-        let host = Host(.success(answer))
-        host.checks = [.confirm(question: "Go on?", details: "")]
-        #expect(try await (join(host).error as? SetupError)?.description == "cancelled")
-        #expect(host.sentTokens.isEmpty)
     }
 
     @Test func aDryRunSendsAndStoresNothing() async throws {

@@ -30,11 +30,11 @@ extension Installation {
     func after(_ plan: SetupPlan) throws -> Installation {
         var result = self
         result.record = plan.record
-        for case .file(let path, let contents, _, let conflict) in try plan.steps() {
+        for case .file(let path, let contents, _, let conflict) in try plan.fileSteps() {
             if path == configurationPath, configuration == nil || conflict == .replace { result.configuration = contents }
             if path == machine.secret(machine.secretName(of: role)) { result.secret = String(contents.dropLast()) }
         }
-        for case .rewrite(_, let contents) in try plan.steps() { result.configuration = contents }
+        for case .rewrite(_, let contents) in try plan.fileSteps() { result.configuration = contents }
         return result
     }
 

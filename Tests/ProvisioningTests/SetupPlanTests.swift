@@ -3,17 +3,13 @@ import Settings
 import Testing
 
 @Suite struct SetupPlanTests {
-    private let extra = ExtraSteps(first: [.remove("first")], before: [.remove("before")], after: [.remove("after")])
-
-    @Test func writesThenStartsThenWaits() throws {
-        let steps = try initPlan(Installation(.server, on: managed)).steps(with: extra)
+    @Test func theRecordIsTheLastFile() throws {
+        let steps = try initPlan(Installation(.server, on: managed)).fileSteps(with: [.remove("before")])
         #expect(
             steps.map(\.summary) == [
-                "remove first", "create /etc/gotunnel/secrets", "write /etc/gotunnel/secrets/cluster-secret",
-                "write /etc/gotunnel/server.yaml", "create /var/lib/gotunnel/server",
-                "write /var/lib/gotunnel/server/may-bootstrap", "remove before", "write /etc/gotunnel/server.setup",
-                "enable gotunnel-server",
-                "start gotunnel-server", "wait until c1 is a voter and has a leader", "remove after",
+                "create /etc/gotunnel/secrets", "write /etc/gotunnel/secrets/cluster-secret", "write /etc/gotunnel/server.yaml",
+                "create /var/lib/gotunnel/server", "write /var/lib/gotunnel/server/may-bootstrap", "remove before",
+                "write /etc/gotunnel/server.setup",
             ])
     }
 
@@ -21,7 +17,7 @@ import Testing
         let unmanaged = Machine(hostName: "c1", usesSystemd: false)
         #expect(try initialised(on: unmanaged).configuration == initialised().configuration)
         let plan = try initPlan(Installation(.server, on: unmanaged))
-        #expect(try plan.steps(with: extra).last?.summary == "write /etc/gotunnel/server.setup")
+        #expect(!plan.leavesDaemonRunning)
 
         var running = try initialised(on: unmanaged)
         running.isRunning = true
@@ -30,7 +26,7 @@ import Testing
     }
 
     @Test func aPortBelow1024GetsItsCapability() throws {
-        let steps = try initPlan(Installation(.server, on: managed), advertise: "203.0.113.11:443").steps()
+        let steps = try initPlan(Installation(.server, on: managed), advertise: "203.0.113.11:443").fileSteps()
         #expect(steps.contains { $0.summary.hasSuffix("gotunnel-server.service.d/gotunnelctl-low-port.conf") })
     }
 
@@ -58,7 +54,7 @@ import Testing
         let server = try #require(moved.settings.server)
         #expect(server.advertise.map(\.description) == ["203.0.113.99:17000"] && server.cluster?.peers == server.advertise)
         #expect(server.kubernetes != nil && server.egress != nil && moved.configuration?.contains("  log_level: debug\n") == true)
-        #expect(try !initPlan(existing).steps().contains { $0.summary.hasSuffix("may-bootstrap") })
+        #expect(try !initPlan(existing).fileSteps().contains { $0.summary.hasSuffix("may-bootstrap") })
     }
 
     @Test func aControllerGetsThePodNetworkWithValidRangesOnly() throws {

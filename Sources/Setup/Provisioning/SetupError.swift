@@ -10,6 +10,8 @@ package struct SetupError: Error, Equatable, CustomStringConvertible {
 
     /// The operator has answered no.
     package static let cancelled = SetupError(.temporary, "cancelled")
+    /// Ctrl-C was held back until some steps had all succeeded.
+    package static let interrupted = SetupError(.temporary, "interrupted; repeat this command")
 
     package let kind: Kind
     package let description: String

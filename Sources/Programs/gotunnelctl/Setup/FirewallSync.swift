@@ -1,5 +1,5 @@
 import ArgumentParser
-import Doctor
+import MachineSetup
 import Provisioning
 import Settings
 
@@ -19,7 +19,7 @@ struct FirewallSync: MachineCommand {
         for role in options.roles {
             let existing = try await options.inspect(role)
             guard existing.configuration != nil else { continue }
-            guard let needs = FirewallNeeds(ofConfigured: existing) else {
+            guard let needs = FirewallNeeds(ofConfigured: existing, in: existing.daemonEnvironment) else {
                 throw SetupError(.configuration, "\(existing.configurationPath) is invalid; see gotunnelctl config check")
             }
             let steps = await HostFirewalls.steps(for: needs, of: existing)
@@ -29,18 +29,5 @@ struct FirewallSync: MachineCommand {
             report.summary.steps.isEmpty
                 ? "No daemon on this machine needs rules in ufw or firewalld." : "Check the result with gotunnelctl doctor."
         ])
-    }
-}
-
-extension FirewallNeeds {
-    /// Nil if the daemon's configuration is missing or invalid.
-    init?(ofConfigured existing: Installation) {
-        let path: String = existing.configurationPath
-        guard let settings = ConfigurationCheck(path: path, in: ConfigSource.configEnvironment(of: path)).settings else {
-            return nil
-        }
-        let needs: FirewallNeeds? =
-            existing.role == .server ? settings.server.map { FirewallNeeds($0) } : settings.client.map { FirewallNeeds($0) }
-        self = needs ?? FirewallNeeds()
     }
 }

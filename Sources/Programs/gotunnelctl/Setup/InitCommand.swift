@@ -3,6 +3,7 @@ import AdminModel
 import ArgumentParser
 import Identity
 import KubernetesSetup
+import MachineSetup
 import Provisioning
 
 /// `gotunnelctl init`.
@@ -64,10 +65,12 @@ struct Init: MachineCommand {
                 try await nodes.setUp(mode.nodeNetwork) + ControllerSteps.setUp(existing, mode: mode)
                 + PodNetworkSteps(.server, on: existing.machine).setUp(isOn: mode.podNetwork != nil)
             extra.after += try await ClusterSettingsSteps.setUp(existing, mode: mode)
+            extra.warnings += RouterAdvertisements.warnings
         }
         let report = SetupReport(options, putsResultFirst: true)
         defer { report.showHeldSteps() }
-        let state = try await report.setUp(plan, with: extra, over: existing, startCommand: startCommand)
+        let state = try await report.reach(.planned(SetupChange(plan, with: extra)), over: existing, startCommand: startCommand)
+            .state
         var awaitsControllers = false
         var controllers = "To add a controller:\n\n  \(existing.command("invite --controller"))"
         if report.summary.running == true, let invitation = try await inviteControllers(existing) {

@@ -4,7 +4,6 @@ import ClusterRecords
 import Enrolment
 import Glibc
 import Identity
-import KubernetesSetup
 import Provisioning
 import Settings
 import Support
@@ -81,7 +80,6 @@ struct Join: MachineCommand {
                     + "for a worker, get one with gotunnelctl invite \(request.name)")
         }
         let setup: JoinSetup = try self.setup(of: existing)
-        defer { setup.report.showHeldSteps() }
         if let (record, secret) = request.completed {
             try await setup.repeat(record, secret: secret, listen: request.listen)
             return
@@ -92,33 +90,7 @@ struct Join: MachineCommand {
         {
             try own.expectOwnPeerAddress(inviter: inviter)
         }
-        let deadline: ContinuousClock.Instant = .now + timeout
-        let isDryRun: Bool = options.report.dryRun
-        if let listen = request.listen, let dial = invitation.place.dial { try await setup.openFirewall(listen, dialledAt: dial) }
-        let joined: Joined
-        var kubernetes: ExtraSteps
-        do {
-            // Checks and questions come before the invitation is used up, so they have to assume an answer.
-            let mode: KubernetesMode = try await setup.modes.resolve(
-                for: existing, invitation: existing.nodeOwner == nil ? invitation : nil)
-            let assumed: SetupRecord = request.assumedRecord(invitation, mode: mode)
-            kubernetes = try await setup.kubernetesSteps(assumed, kubeconfig: .expected)
-            joined = try await request.send(
-                invitation, assuming: assumed, after: kubernetes.first, isDryRun: isDryRun, deadline: deadline,
-                console: setup.report, by: setup.sender(of: request, invitation))
-            if !isDryRun {
-                let kubeconfig: ControllerSteps.JoinKubeconfig =
-                    if let text = joined.kubeconfig { .received(text) } else { .absent }
-                kubernetes = try await setup.kubernetesSteps(joined.record, kubeconfig: kubeconfig)
-            }
-            // The first steps have already run, before the invitation was sent.
-            if assumed.kubernetes { kubernetes.first = [] }
-        } catch {
-            setup.report.eraseAnnouncement()
-            if request.listen != nil { await setup.restoreFirewall() }
-            throw try await setup.explained(error, of: request, invitation)
-        }
-        try await setup.install(joined, with: kubernetes)
+        try await setup.join(by: request, invitation, deadline: .now + timeout)
     }
 
     private func role(for invitation: Invitation) throws -> Role {

@@ -6,6 +6,7 @@ import ClusterRecords
 import Daemon
 import Enrolment
 import Identity
+import MachineSetup
 import Provisioning
 import Settings
 import TunnelTransport
@@ -61,8 +62,9 @@ struct Readdress: MachineCommand {
         let report = SetupReport(options)
         let plan: SetupPlan =
             server.isEmpty ? try await controller(existing, record, secret, report) : try await worker(existing, record, secret)
-        let state: String = try await report.setUp(
-            plan, with: ExtraSteps(), over: existing, startCommand: existing.startCommand(), trying: .links)
+        let state: String = try await report.reach(
+            .planned(SetupChange(plan)), over: existing, startCommand: existing.startCommand(), trying: .links
+        ).state
         try report.finish([state])
     }
 

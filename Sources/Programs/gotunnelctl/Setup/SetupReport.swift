@@ -116,6 +116,7 @@ final class SetupReport: SetupConsole {
 
     func showRemainingWarnings() {
         guard !options.report.json else { return }
+        eraseAnnouncement()
         for warning in summary.warnings ?? [] where shownWarnings.insert(warning).inserted {
             Console.write("\nWARNING: \(warning)\n")
         }
@@ -123,6 +124,7 @@ final class SetupReport: SetupConsole {
 
     func begin(_ step: String) {
         guard !options.report.json, let width = Console.width else { return }
+        eraseAnnouncement()
         Console.write(String(Self.line("...", step).prefix(width - 1)))
         isAnnouncing = true
     }

@@ -11,6 +11,8 @@ package struct SetupTrial: Sendable {
     package struct Failure: Error {
         /// What failed, and what to look at.
         package let reason: String
+
+        package init(reason: String) { self.reason = reason }
     }
 
     package enum Scope: Sendable {

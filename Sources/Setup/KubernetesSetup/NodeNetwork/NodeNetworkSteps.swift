@@ -41,7 +41,6 @@ package struct NodeNetworkSteps: Sendable {
     private let existing: Installation
     /// Nil on a controller and on an ordinary Node, which keep their addresses.
     private let kubelet: KubeletAddress?
-    private let earlierKubelet: RunningKubelet?
     /// Only an ordinary Node has one.
     private let nodeIP: IPAddress?
     private let name: String
@@ -54,7 +53,6 @@ package struct NodeNetworkSteps: Sendable {
         self.name = (record ?? existing.record)?.name ?? existing.machine.hostName
         self.existing = existing
         self.kubelet = existing.role == .client && self.nodeIP == nil ? KubeletAddress(machine: existing.machine) : nil
-        self.earlierKubelet = self.kubelet?.running
     }
 
     /// Switched off, the daemon keeps its capabilities for one more start, in which it removes the device.
@@ -205,7 +203,7 @@ package struct NodeNetworkSteps: Sendable {
             report.paragraphs = [isDone ? "Its node address is \(address)." : advice]
         } else if kubelet.file == nil {
             report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: routes.apiserver)]
-        } else if self.machine.isKubernetesNode, let earlierKubelet, !earlierKubelet.uses(address) {
+        } else if self.machine.isKubernetesNode, let earlierKubelet = self.existing.kubelet, !earlierKubelet.uses(address) {
             report.paragraphs = [
                 "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
                     + "  kubectl delete pods -A --field-selector spec.nodeName=\(name),spec.hostNetwork=true"

@@ -21,15 +21,12 @@ extension JoinRequest {
     }
 
     /// - Parameters:
-    ///   - checks: what can still stop the join before the invitation is used up.
     ///   - deadline: until when a request that no server answers is repeated.
-    ///   - sender: not evaluated in a dry run, or if a check fails.
+    ///   - sender: not evaluated in a dry run.
     package func send(
-        _ invitation: Invitation, assuming assumed: SetupRecord, after checks: [Step], isDryRun: Bool,
+        _ invitation: Invitation, assuming assumed: SetupRecord, isDryRun: Bool,
         deadline: ContinuousClock.Instant, console: any SetupConsole, by sender: @autoclosure () throws -> Sender
     ) async throws -> Joined {
-        var executor = Executor(machine: existing.machine, isDryRun: isDryRun, console: console)
-        try await executor.run(checks)
         guard !isDryRun else {
             console.report(summary, .planned)
             return Joined(existing, assumed, secret: existing.role == .client ? token : existing.secret ?? "")

@@ -95,7 +95,7 @@ package struct ControllerMove: Sendable {
                     throw SetupError(
                         .temporary,
                         "these workers have not come back at \(self.to.advertise[0]): \(Self.list(missing.sorted())); open or forward that "
-                            + "port, or go back to the old address, which they still try, with \(self.wayBack)")
+                            + "port. They still try the old address")
                 }
                 try await Task.sleep(for: .milliseconds(500))
             }

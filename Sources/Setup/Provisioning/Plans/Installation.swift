@@ -23,6 +23,8 @@ package struct Installation: Sendable {
     package var isRunning = false
     /// The unit of another client that makes this machine a Kubernetes Node. The kubelet and the kernel's rules are then its own.
     package var nodeOwner: String?
+    /// On a worker: the kubelet that ran before the command could restart it.
+    package var kubelet: RunningKubelet?
     /// The port of another client of this machine that its controllers dial.
     var otherDialledPort: Int?
     package var otherListeners = OtherListeners()
@@ -43,6 +45,8 @@ package struct Installation: Sendable {
         let server: Installation? = role == .client ? try? Self.read(.server, on: machine) : nil
         found.otherListeners.listeners = (others + [server]).compactMap { $0?.listener }
         guard role == .client else { return found }
+        // Files under another root are not this machine's kubelet's.
+        if machine.root.isEmpty { found.kubelet = RunningKubelet.find() }
         found.otherDialledPort = others.compactMap(\.dialledListen).first?.port
         if !found.isNode { found.nodeOwner = others.first(where: \.isNode)?.machine.unit(of: .client) }
         return found

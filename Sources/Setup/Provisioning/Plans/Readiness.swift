@@ -1,5 +1,29 @@
 import AdminModel
+import Settings
 import Support
+
+/// How a daemon is doing, by its own status.
+package enum DaemonState: Sendable, Equatable {
+    /// Its admin socket does not answer.
+    case silent(String)
+    case unready(String)
+    case ready
+
+    package init(_ status: DaemonStatus) { self = Readiness.obstacle(in: status).map(DaemonState.unready) ?? .ready }
+
+    package var obstacle: String? {
+        switch self {
+        case .silent(let reason), .unready(let reason): reason
+        case .ready: nil
+        }
+    }
+
+    /// Whether its own files are good. A server need only answer, because having a leader depends on the other controllers too.
+    package func provesFiles(of role: Role) -> Bool {
+        if case .unready = self { return role == .server }
+        return self == .ready
+    }
+}
 
 /// When a daemon that was just set up counts as working.
 enum Readiness {

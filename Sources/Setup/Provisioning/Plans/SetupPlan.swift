@@ -1,27 +1,21 @@
 import Addresses
-import AdminClient
-import AdminModel
-import Glibc
 import Identity
 import Settings
 import Support
 
-/// Writes a daemon's files, starts it and waits until it works: the common part of `init` and `join`.
+/// What a daemon's files are to say, and the steps that write them. Pure. `SetupProcedure` decides when they run.
 package struct SetupPlan: Sendable {
-    private static let startTimeout = Duration.seconds(60)
-    private static let resumeTimeout: Duration = .seconds(5)
-
     package let record: SetupRecord
     /// Nil unless a controller gives up an address.
     package private(set) var move: ControllerMove?
     private let existing: Installation
     let configuration: ConfigurationChange
-    private let secret: String
+    /// A worker's token, or a controller's cluster secret.
+    package let secret: String
     /// Nil for a worker that is not dialled.
     private var listen: HostPort?
     private var mayBootstrap = false
     private var setsUpNodeNetwork: Bool = false
-    private var isRestartDue: Bool = false
     private var proxyPassword: Secret?
     private var websocketCA: String?
     private var etcdFiles: [EtcdProfile.File: String] = [:]
@@ -124,7 +118,7 @@ package struct SetupPlan: Sendable {
     var keepsCredential: Bool { existing.secret == secret && existing.record?.name == record.name }
 
     /// Whether a worker has a new token, and its old one may still be valid.
-    private var replacesToken: Bool {
+    package var replacesToken: Bool {
         existing.role == .client && existing.record?.name == record.name && PendingJoin(existing.pendingJoin)?.token == secret
     }
 
@@ -151,35 +145,8 @@ package struct SetupPlan: Sendable {
             listen: listen ?? direct, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
     }
 
-    /// A command that was interrupted between its files and the restart leaves a daemon that is older than its record.
-    package mutating func checkForMissedRestart() async {
-        var file = stat()
-        // A daemon that does not answer is started, or reported, by the steps.
-        guard existing.machine.usesSystemd, stat(existing.machine.record(of: existing.role), &file) == 0,
-            let started = try? await admin.status().process.startedAt
-        else { return }
-        let written = Timestamp(milliseconds: Int64(file.st_mtim.tv_sec) * 1_000 + Int64(file.st_mtim.tv_nsec) / 1_000_000)
-        isRestartDue = started < written && written <= .now()
-    }
-
-    /// Asks the servers to end the token that this one replaces.
-    package var revokeOldToken: @Sendable (_ newToken: String) async throws -> Outcome = { _ in .unchanged }
-
-    /// - Parameter hasFallback: whether a `SetupFallback` will judge the result.
-    package func steps(with extra: ExtraSteps = ExtraSteps(), hasFallback: Bool = false) throws -> [Step] {
-        var change: [Step] = try fileSteps(with: extra.before) + startSteps
-        var rest: [Step] = leavesDaemonRunning ? [wait] : []
-        // Only the whole wait shows whether a worker's new files get a link. A server's have passed once it has started.
-        if hasFallback, existing.role == .client {
-            change += rest
-            rest = []
-        }
-        // Halfway, a running daemon may have a closed port, or files that nothing has tried.
-        if existing.machine.usesSystemd, existing.isRunning { change = [.uninterrupted(change)] }
-        return extra.first + change + rest + revocationSteps + (leavesDaemonRunning ? extra.after : [])
-    }
-
-    private func fileSteps(with extra: [Step]) throws -> [Step] {
+    /// - Parameter extra: these come just before the record.
+    package func fileSteps(with extra: [Step] = []) throws -> [Step] {
         let machine = existing.machine
         let role = existing.role
         var steps: [Step] = []
@@ -224,52 +191,6 @@ package struct SetupPlan: Sendable {
         guard !files.isEmpty else { return [] }
         return [.directory(directory, mode: 0o700)]
             + files.map { .file($0.path, contents: $0.contents, mode: 0o600, ifDifferent: .keep) }
-    }
-
-    private var startSteps: [Step] {
-        let unit: String = existing.machine.unit(of: existing.role)
-        if existing.machine.usesSystemd { return [.enable([unit]), .start(unit, isOutdated: replacesToken || isRestartDue)] }
-        return replacesToken && existing.isRunning ? [.task("restart \(unit) in place", restartInPlace)] : []
-    }
-
-    /// An old token ends only once the daemon works with the new one. Until then the pending join stays, so that a repeated
-    /// command continues here.
-    private var revocationSteps: [Step] {
-        guard replacesToken else { return [] }
-        let revocation = Step.task("revoke the old token") {
-            await awaitResumedSessions()
-            return try await revokeOldToken(secret)
-        }
-        return [revocation, .remove(existing.machine.pendingJoin(of: .client))]
-    }
-
-    private var admin: AdminClient { AdminClient(socket: existing.machine.adminSocket(of: existing.role), timeout: .seconds(5)) }
-
-    private func restartInPlace() async throws -> Outcome {
-        let admin = AdminClient(socket: admin.socket)
-        let before: ProcessStatus = try await admin.status().process
-        _ = try await admin.upgrade()
-        _ = try await admin.successor(of: before)
-        return .done
-    }
-
-    /// A session that has not resumed with the new token would end with the old one. Its server may be down, though.
-    private func awaitResumedSessions() async {
-        let deadline: ContinuousClock.Instant = .now + Self.resumeTimeout
-        while .now < deadline, case .client(let status)? = try? await admin.status(), status.sessions.waiting > 0 {
-            await Task.pause(for: .milliseconds(100))
-        }
-    }
-
-    private var wait: Step {
-        let goal = existing.role == .client ? "is connected" : record.etcd == nil ? "is a voter and has a leader" : "has a leader"
-        return .wait("\(record.name) \(goal)", timeout: Self.startTimeout) {
-            do {
-                return Readiness.obstacle(in: try await admin.status())
-            } catch {
-                return "\(error)"
-            }
-        }
     }
 }
 

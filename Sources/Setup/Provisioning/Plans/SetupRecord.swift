@@ -126,7 +126,7 @@ extension Machine {
     package var restoreJournal: String { "\(configurationDirectory)/server.restored" }
 
     /// Holds a join's token from before the request until the machine is set up.
-    func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).joining" }
+    package func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).joining" }
 }
 
 extension EtcdProfile.File {

@@ -80,7 +80,7 @@ package struct Executor {
             interruption = Interruption()
             defer { interruption = nil }
             try await run(steps)
-            if isInterrupted { throw SetupError(.temporary, "interrupted; repeat this command") }
+            if isInterrupted { throw SetupError.interrupted }
             return nil
         }
     }

@@ -1,0 +1,111 @@
+import AdminClient
+import AdminModel
+import Doctor
+import Enrolment
+import Glibc
+import Identity
+import Netlink
+import Provisioning
+import Settings
+import Support
+import TunnelWire
+
+/// This machine: its files, systemd, the firewall, and the daemon's admin socket.
+package struct LocalHost: SetupHost {
+    /// Returns a client that dials as this worker's daemon does, and the servers' addresses.
+    package typealias Dialer = @Sendable (_ worker: Installation) throws -> (client: EnrolmentClient, addresses: [PeerAddress])
+
+    private static let resumeTimeout: Duration = .seconds(5)
+
+    private let existing: Installation
+    private let environment: ConfigEnvironment
+    private let isDryRun: Bool
+    private let dialer: Dialer
+
+    /// - Parameter environment: the one in which the daemon reads its configuration.
+    package init(_ existing: Installation, environment: ConfigEnvironment, isDryRun: Bool, dialer: @escaping Dialer) {
+        self.existing = existing
+        self.environment = environment
+        self.isDryRun = isDryRun
+        self.dialer = dialer
+    }
+
+    private var machine: Machine { self.existing.machine }
+    private var admin: AdminClient { AdminClient(socket: self.machine.adminSocket(of: self.existing.role), timeout: .seconds(5)) }
+
+    package func run(_ steps: [Step], reportingTo console: any SetupConsole) async throws {
+        var executor = Executor(machine: self.machine, isDryRun: self.isDryRun, console: console)
+        try await executor.run(steps)
+    }
+
+    package func holdInterruptions() -> AnyObject { Interruption() }
+
+    package func daemonState() async -> DaemonState {
+        do { return DaemonState(try await self.admin.status()) } catch { return .silent("\(error)") }
+    }
+
+    package func hasMissedRestart() async -> Bool {
+        var file = stat()
+        // A daemon that does not answer is started, or reported, by the steps.
+        guard self.machine.usesSystemd, stat(self.machine.record(of: self.existing.role), &file) == 0,
+            let started = try? await self.admin.status().process.startedAt
+        else { return false }
+        let written = Timestamp(milliseconds: Int64(file.st_mtim.tv_sec) * 1_000 + Int64(file.st_mtim.tv_nsec) / 1_000_000)
+        return started < written && written <= .now()
+    }
+
+    package func restartInPlace() async throws -> Outcome {
+        let admin = AdminClient(socket: self.admin.socket)
+        let before: ProcessStatus = try await admin.status().process
+        _ = try await admin.upgrade()
+        _ = try await admin.successor(of: before)
+        return .done
+    }
+
+    package func configuredNeeds() -> FirewallNeeds? { FirewallNeeds(ofConfigured: self.existing, in: self.environment) }
+
+    package func firewall(for needs: FirewallNeeds) async -> FirewallChange {
+        let steps: [Step] = await HostFirewalls.steps(for: needs, of: self.existing)
+        guard steps.isEmpty, geteuid() == 0 else { return FirewallChange(steps: steps) }
+        let blocks = await PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface)
+        return FirewallChange(steps: [], warnings: blocks.map { "The firewall's \($0.message); \($0.remedy)." })
+    }
+
+    package func outlook(of move: ControllerMove) async -> AnnounceResult? { await move.outlook() }
+
+    package func revokeOldToken(of name: String, by token: String) async throws -> Outcome {
+        await self.awaitResumedSessions()
+        let (client, addresses) = try self.dialer(.inspect(.client, on: self.machine))
+        return try await client.completeReplacement(name: name, credential: Token(token), addresses: addresses)
+            ? .done : .unchanged
+    }
+
+    /// A session that has not resumed with the new token would end with the old one. Its server may be down, though.
+    private func awaitResumedSessions() async {
+        let deadline: ContinuousClock.Instant = .now + Self.resumeTimeout
+        while .now < deadline, case .client(let status)? = try? await self.admin.status(), status.sessions.waiting > 0 {
+            await Task.pause(for: .milliseconds(100))
+        }
+    }
+
+    package func trial(of record: SetupRecord, _ scope: SetupTrial.Scope) -> [Step] {
+        SetupTrial(self.existing, record: record) { tag in try await self.callBack(record.name, tag: tag) }.steps(scope)
+    }
+
+    /// Asks a server to connect to this worker, whose files have been written by now.
+    package func callBack(_ name: String, tag: UInt32) async throws -> CallBack {
+        let worker: Installation = try .inspect(.client, on: self.machine)
+        let (client, addresses) = try self.dialer(worker)
+        return try await client.callBack(name: name, credential: Token(worker.secret ?? ""), addresses: addresses, tag: tag)
+    }
+}
+
+extension FirewallNeeds {
+    /// Nil if the daemon's configuration is missing or invalid.
+    package init?(ofConfigured existing: Installation, in environment: ConfigEnvironment) {
+        guard let settings = ConfigurationCheck(path: existing.configurationPath, in: environment).settings else { return nil }
+        let needs: FirewallNeeds? =
+            existing.role == .server ? settings.server.map { FirewallNeeds($0) } : settings.client.map { FirewallNeeds($0) }
+        self = needs ?? FirewallNeeds()
+    }
+}
