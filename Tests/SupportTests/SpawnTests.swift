@@ -26,6 +26,29 @@ import Testing
         return Outcome(pid: pid, status: status, output: try text(output), errors: try text(errors))
     }
 
+    @Test(arguments: [
+        ("echo out; echo err >&2; exit 3", Spawn.End.exit(3)), ("echo out; echo err >&2; kill -TERM $$", .signal(SIGTERM)),
+        ("echo out; echo err >&2; sleep 5 &", .exit(0)),
+    ])
+    func aProgramIsRunToItsOwnEnd(script: String, end: Spawn.End) async throws {
+        let finished = try await Spawn.run(
+            ["/bin/sh", "-c", script], environment: [:], output: .captured(limit: 10), timeout: .seconds(600))
+        #expect(finished.end == end)
+        #expect(finished.output == Array("out\n".utf8) && finished.errors == Array("err\n".utf8))
+    }
+
+    @Test func aTimeoutTooMuchOutputAndACancellationKillIt() async throws {
+        @Sendable func run(_ script: String, timeout: Duration = .seconds(600)) async throws -> Spawn.Finished {
+            try await Spawn.run(["/bin/sh", "-c", script], environment: [:], output: .captured(limit: 10), timeout: timeout)
+        }
+        #expect(try await run("sleep 3600", timeout: .milliseconds(10)).end == .timedOut)
+        let flood = try await run("echo 0123456789abcdef; sleep 3600")
+        #expect(flood.end == .tooMuchOutput && flood.output.count == 10)
+        let task = Task { try await run("sleep 3600").end }
+        task.cancel()
+        #expect(try await task.value == .cancelled)
+    }
+
     @Test func passesArgumentsAndSeparatesOutputFromErrors() throws {
         let outcome = try self.run(["/bin/sh", "-c", #"echo "$1"; echo problem >&2; exit 3"#, "sh", "two words"])
         #expect(outcome.output == "two words\n")

@@ -43,8 +43,10 @@ enum RuleListing {
     static func quoted(_ rule: some StringProtocol) -> String { "\"\(PrintableText.clean(rule, limit: Self.lengthLimit))\"" }
 
     private static func lines(of command: [String]) async -> [Substring] {
-        let output: [UInt8]? = await Spawn.output(
-            of: command, environment: ProcessInfo.processInfo.environment, limit: 4 << 20, timeout: .seconds(2))
-        return String(decoding: output ?? [], as: UTF8.self).split(separator: "\n")
+        let finished: Spawn.Finished? = try? await Spawn.run(
+            command, environment: ProcessInfo.processInfo.environment, searchesPath: true, output: .captured(limit: 4 << 20),
+            timeout: .seconds(2))
+        guard let finished, case .exit = finished.end else { return [] }
+        return String(decoding: finished.output, as: UTF8.self).split(separator: "\n")
     }
 }

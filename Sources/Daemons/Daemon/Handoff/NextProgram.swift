@@ -24,8 +24,7 @@ struct NextProgram: Sendable {
     /// Tells the preflight check the name of the running process.
     static let nameVariable = "GOTUNNEL_FOLLOWS"
     private static let timeout = Duration.seconds(10)
-    /// This many bytes of the program's output are kept.
-    private static let maximumOutput = 4_096
+    private static let maximumOutput: Int = 1 << 20
 
     init(_ setup: Setup) { self.setup = setup }
 
@@ -39,7 +38,7 @@ struct NextProgram: Sendable {
                 "nothing was changed: \(program) would not start with this configuration: \(PrintableText.clean(check.text.trimmingCharacters(in: .whitespacesAndNewlines), limit: 1_000))"
             )
         }
-        let answer = try await self.runInBackground(["--handoff-formats"])
+        let answer = try await self.run(["--handoff-formats"])
         let numbers = answer.text.split(whereSeparator: { !$0.isNumber }).compactMap { UInt16($0) }
         // A program without this option reads no handoff.
         guard answer.code == 0, numbers.count == 2, numbers[0] <= numbers[1] else { return 0...0 }
@@ -48,9 +47,9 @@ struct NextProgram: Sendable {
 
     private func checkStart() async throws -> (code: CInt, text: String) {
         let configuration = ["--config", self.setup.configuration]
-        let answer = try await self.runInBackground(configuration + ["--check-start"])
+        let answer = try await self.run(configuration + ["--check-start"])
         // An older program rejects the option with EX_USAGE, but can still check the file.
-        return answer.code == 64 ? try await self.runInBackground(configuration + ["--check"]) : answer
+        return answer.code == 64 ? try await self.run(configuration + ["--check"]) : answer
     }
 
     /// Returns only on failure, with `errno`.
@@ -69,17 +68,7 @@ struct NextProgram: Sendable {
         }
     }
 
-    private func runInBackground(_ arguments: [String]) async throws -> (code: CInt, text: String) {
-        try await withCheckedThrowingContinuation { continuation in
-            DispatchQueue.global().async { continuation.resume(with: Result { try self.run(arguments) }) }
-        }
-    }
-
-    private func run(_ arguments: [String]) throws -> (code: CInt, text: String) {
-        var ends: [CInt] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw SystemCallFailure("pipe", errno) }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        defer { close(ends[0]) }
+    private func run(_ arguments: [String]) async throws -> (code: CInt, text: String) {
         var environment = self.setup.environment
         // The check must not act as the service.
         for name in ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES"] {
@@ -87,35 +76,19 @@ struct NextProgram: Sendable {
         }
         environment[Self.nameVariable] = self.setup.ownName
         environment[ListenCheck.variable] = self.setup.heldAddresses.joined(separator: " ")
-        let process: pid_t
+        let finished: Spawn.Finished
         do {
-            defer { close(ends[1]) }
-            process = try Spawn.start(
-                [self.setup.program] + arguments, environment: environment, output: ends[1], errors: ends[1])
+            finished = try await Spawn.run(
+                [self.setup.program] + arguments, environment: environment, output: .captured(limit: Self.maximumOutput),
+                timeout: Self.timeout)
         } catch {
             throw AdminError(422, "nothing was changed: \(PrintableText.clean(self.setup.program)) cannot be started: \(error)")
         }
-        let text = self.output(of: process, ends[0])
-        var status: CInt = 0
-        while waitpid(process, &status, 0) < 0, errno == EINTR {}
-        return (status & 0x7F == 0 ? (status >> 8) & 0xFF : -1, text)
-    }
-
-    /// Reads its output until it exits. Kills it on timeout.
-    private func output(of process: pid_t, _ descriptor: CInt) -> String {
-        var text: [UInt8] = []
-        let end = ContinuousClock.now + Self.timeout
-        var buffer = [UInt8](repeating: 0, count: 1_024)
-        while true {
-            let left = Int((end - ContinuousClock.now) / .milliseconds(1))
-            var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-            guard left > 0, poll(&wanted, 1, CInt(clamping: left)) != 0 else {
-                kill(process, SIGKILL)
-                return "timed out after \(Self.timeout)"
-            }
-            let count = read(descriptor, &buffer, buffer.count)
-            guard count > 0 else { return String(decoding: text, as: UTF8.self) }
-            text.append(contentsOf: buffer.prefix(min(count, Self.maximumOutput - text.count)))
+        let text = String(decoding: finished.errors + finished.output, as: UTF8.self)
+        return switch finished.end {
+        case .exit(let code): (code, text)
+        case .timedOut: (-1, "timed out after \(Self.timeout)")
+        default: (-1, text)
         }
     }
 }

@@ -31,8 +31,9 @@ struct OwnDiagnosis: Sendable {
         let command: [String] = [
             Self.program, "doctor", "--json", "--for-server", "--timeout=3", "--config=\(self.configuration)",
         ]
-        guard let output = await Spawn.output(of: command, environment: environment, limit: 4 << 20, timeout: Self.timeout),
-            let report = try? AdminJSON.decode(Report.self, from: output)
+        let finished: Spawn.Finished? = try? await Spawn.run(
+            command, environment: environment, searchesPath: true, output: .captured(limit: 4 << 20), timeout: Self.timeout)
+        guard let finished, case .exit = finished.end, let report = try? AdminJSON.decode(Report.self, from: finished.output)
         else { return InquiryAnswer(refusal: "\(Self.program) is missing there, or did not finish within \(Self.timeout)") }
         return InquiryAnswer(checks: Self.fitting(report.daemons.flatMap(\.checks)))
     }

@@ -1,6 +1,3 @@
-import Dispatch
-import Foundation
-import Glibc
 import Logging
 import Support
 import Synchronization
@@ -20,7 +17,7 @@ final class LeaderHooks: Sendable {
     private let commands: [Role: [String]]
     private let server: ServerName
     private let logger: Logger
-    private let queue = DispatchQueue(label: "gotunnel.hooks")
+    private let queue = SerialQueue()
     private let wanted = Mutex<(role: Role, term: UInt64)?>(nil)
     /// The timeout of one command.
     private static let limit = Duration.seconds(10)
@@ -36,15 +33,15 @@ final class LeaderHooks: Sendable {
     func run(_ role: Role, term: UInt64) {
         // Also without a command, because it supersedes a hook that is queued behind a slow one.
         self.wanted.withLock { $0 = (role, term) }
-        self.queue.async { self.work() }
+        Task { await self.waitUntilIdle() }
     }
 
     /// Returns when all hooks requested so far have finished.
     func waitUntilIdle() async {
-        await withCheckedContinuation { continuation in self.queue.async { continuation.resume() } }
+        await self.queue.run { await self.work() }
     }
 
-    private func work() {
+    private func work() async {
         let next = self.wanted.withLock { wanted in
             defer { wanted = nil }
             return wanted
@@ -55,51 +52,25 @@ final class LeaderHooks: Sendable {
             "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GOTUNNEL_TERM": "\(next.term)",
             "GOTUNNEL_SERVER": "\(self.server)", "GOTUNNEL_ROLE": next.role.rawValue,
         ]
-        switch HookProcess.run(command, environment: environment, limit: Self.limit) {
-        case .exit(0): self.logger.notice("hook has run", metadata: metadata)
-        case let end:
-            self.logger.error("hook failed", metadata: .event(.hookFailed).with("end", "\(end)").merging(metadata) { $1 })
+        guard let end = await Self.failure(of: command, environment: environment) else {
+            self.logger.notice("hook has run", metadata: metadata)
+            return
         }
+        self.logger.error("hook failed", metadata: .event(.hookFailed).with("end", end).merging(metadata) { $1 })
     }
-}
 
-/// One run of a hook program. Its output goes to this process's standard error; it inherits nothing else.
-enum HookProcess {
-    enum End: Equatable, CustomStringConvertible {
-        case exit(Int32)
-        case signal(Int32)
-        case timedOut
-        case notStarted(String)
-
-        var description: String {
-            switch self {
+    /// Nil if it succeeds. Its output goes to this process's standard error; it inherits nothing else.
+    private static func failure(of command: [String], environment: [String: String]) async -> String? {
+        do {
+            return switch try await Spawn.run(command, environment: environment, output: .logged, timeout: Self.limit).end {
+            case .exit(0): nil
             case .exit(let code): "exit code \(code)"
             case .signal(let number): "signal \(number)"
             case .timedOut: "timed out after 10 s and was killed"
-            case .notStarted(let reason): "cannot be started: \(reason)"
+            case .tooMuchOutput, .cancelled, .unknown: "its exit status is unknown"
             }
-        }
-    }
-
-    /// Waits for the program to exit. After `limit`, its whole process group is killed.
-    static func run(_ command: [String], environment: [String: String], limit: Duration) -> End {
-        let pid: pid_t
-        do {
-            pid = try Spawn.start(command, environment: environment, output: STDERR_FILENO, errors: STDERR_FILENO)
         } catch {
-            return .notStarted("\(error)")
+            return "cannot be started: \(error)"
         }
-        let deadline = ContinuousClock.now + limit
-        var status: Int32 = 0
-        while true {
-            let found = waitpid(pid, &status, WNOHANG)
-            if found == pid { return status & 0x7F == 0 ? .exit(status >> 8 & 0xFF) : .signal(status & 0x7F) }
-            if found < 0, errno != EINTR { return .notStarted("waitpid failed") }
-            guard ContinuousClock.now < deadline else { break }
-            usleep(10_000)
-        }
-        kill(-pid, SIGKILL)
-        waitpid(pid, &status, 0)
-        return .timedOut
     }
 }
