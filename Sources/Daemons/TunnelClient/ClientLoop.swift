@@ -213,10 +213,7 @@ package final class ClientLoop: ServerLinksDelegate {
         return DialTarget(host: target.host.description, port: target.port)
     }
 
-    private static func isOwn(_ address: IPAddress) -> Bool {
-        // If the addresses cannot be listed, none counts as this machine's.
-        ((try? System.enumerateDevices()) ?? []).contains { $0.address?.ipAddress.flatMap { IPAddress($0) } == address }
-    }
+    private static func isOwn(_ address: IPAddress) -> Bool { IPAddress.ofThisMachine.contains(address) }
 
     func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort]) {
         if let cluster { self.destinations.podCIDRs = cluster.podCIDRs }

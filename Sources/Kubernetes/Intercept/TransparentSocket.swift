@@ -1,3 +1,4 @@
+import Addresses
 import Glibc
 import NIOCore
 import Netlink
@@ -28,8 +29,5 @@ package enum TransparentSocket {
     }
 
     /// Whether this machine has IPv6 on its loopback interface.
-    package static var hasIPv6: Bool {
-        // If the addresses cannot be listed, only IPv4 is used.
-        ((try? System.enumerateDevices()) ?? []).contains { $0.address?.ipAddress == "::1" }
-    }
+    package static var hasIPv6: Bool { IPAddress.ofThisMachine.contains { $0.isIPv6 && $0.isLoopback } }
 }

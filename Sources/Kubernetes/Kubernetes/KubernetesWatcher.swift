@@ -109,7 +109,8 @@ package final class KubernetesWatcher: Sendable {
     ) async -> HostPort? {
         // The watches report a kubeconfig that cannot be read.
         guard let config = try? Kubeconfig.load(path: self.path, files: self.files) else { return nil }
-        let local = LocalApiserver(own: OwnAddresses.all, endpoints: self.withView(\.apiserverEndpoints))
+        let own: [IPAddress] = IPAddress.ofThisMachine.filter { !$0.isIPv6 || $0.isRoutable }
+        let local = LocalApiserver(own: own, endpoints: self.withView(\.apiserverEndpoints))
         let otherPort: Int? = triesKubeconfigsPort && local.isOwn(config.server) ? config.server.port : nil
         for candidate in local.candidates(for: configured, otherPort: otherPort) where !Task.isCancelled {
             if await APIClient.answers(config.moved(to: candidate), group: group) { return candidate }

@@ -78,8 +78,7 @@ package struct Examination: Sendable {
             ? try? await Fleet(AdminClient(socket: daemon.socket, timeout: self.timeout)) : nil
         // The check `configuration` reports why they cannot be read.
         let credentials = try? settings.credentials(in: self.environment)
-        // If the addresses cannot be listed, none counts as this machine's.
-        let local = Set(((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } })
+        let local = Set(IPAddress.ofThisMachine)
         let known = GotunnelServer.knownPeers(stateDirectory: settings.stateDirectory)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local, known: known))

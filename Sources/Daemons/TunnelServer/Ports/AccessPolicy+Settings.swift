@@ -51,9 +51,7 @@ extension ServerSettings {
 extension Addresses.Host {
     /// The addresses of this machine's interfaces, and its name.
     fileprivate static var ofThisMachine: Set<Addresses.Host> {
-        // The hardened unit forbids netlink, which leaves the name.
-        let addresses = ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }
-        return Set((addresses + [MachineName.current]).compactMap { Addresses.Host($0) })
+        Set(IPAddress.ofThisMachine.map(Addresses.Host.address) + [Addresses.Host(MachineName.current)].compactMap(\.self))
     }
 
     /// Names are not resolved: the rules are built at start and on reload, which must not wait for DNS.

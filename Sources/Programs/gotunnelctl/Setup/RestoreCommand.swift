@@ -95,7 +95,7 @@ struct Restore: MachineCommand {
     private func target(_ existing: Installation) throws -> RestoreTarget {
         var target = RestoreTarget(
             existing.machine, environment: ConfigSource.configEnvironment(of: existing.configurationPath),
-            localAddresses: IPAddress.ofThisMachine)
+            localAddresses: Set(IPAddress.ofThisMachine))
         target.name = try name.map { try existing.name(requested: $0, mayChange: true) }
         target.addresses = addresses.isEmpty ? nil : try addresses.given
         return target

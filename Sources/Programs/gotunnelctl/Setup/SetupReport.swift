@@ -59,7 +59,7 @@ final class SetupReport: SetupConsole {
 
     /// Notes the addresses that may be mistyped.
     func warn(about addresses: ControllerAddresses) {
-        let doubts = addresses.doubts(local: IPAddress.ofThisMachine) {
+        let doubts = addresses.doubts(local: Set(IPAddress.ofThisMachine)) {
             (try? SocketAddress.makeAddressResolvingHost($0, port: 1)) != nil
         }
         warn(doubts)
@@ -158,13 +158,6 @@ final class SetupReport: SetupConsole {
 
     private static func line(_ result: String, _ step: String) -> String {
         result + String(repeating: " ", count: 11 - result.count) + step
-    }
-}
-
-extension IPAddress {
-    /// Empty where a sandbox forbids the question.
-    static var ofThisMachine: Set<IPAddress> {
-        Set(((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } })
     }
 }
 
