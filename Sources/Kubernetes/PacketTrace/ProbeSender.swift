@@ -9,6 +9,8 @@ import Support
 /// Sends a `Probe`. No thread blocks, so many can wait at once. The tag of a connection needs `CAP_NET_ADMIN`, and an echo root.
 package struct ProbeSender: Sendable {
     package var timeout: Duration
+    /// How often a socket is checked, and so the precision of a round trip.
+    package var pollInterval: Duration = .milliseconds(10)
     /// Opens a socket as socket(2) does, but perhaps in a pod, or with the options of a link.
     package var open: @Sendable (_ family: CInt, __socket_type, _ transport: CInt) -> CInt = {
         socket($0, CInt($1.rawValue | SOCK_CLOEXEC.rawValue), $2)
@@ -71,7 +73,7 @@ package struct ProbeSender: Sendable {
     }
 
     private func handshake(on descriptor: CInt) async -> Probe.Outcome {
-        guard await Self.wait(for: POLLOUT, on: descriptor, until: .now + self.timeout) else { return Self.silence }
+        guard await self.wait(for: POLLOUT, on: descriptor, until: .now + self.timeout) else { return Self.silence }
         var code: CInt = 0
         var size = socklen_t(MemoryLayout<CInt>.size)
         getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size)
@@ -83,7 +85,7 @@ package struct ProbeSender: Sendable {
         guard Glibc.send(descriptor, request, request.count, 0) >= 0 else { return Self.outcome(errno) }
         let deadline: ContinuousClock.Instant = .now + self.timeout
         var reply = [UInt8](repeating: 0, count: 64)
-        while await Self.wait(for: POLLIN, on: descriptor, until: deadline) {
+        while await self.wait(for: POLLIN, on: descriptor, until: deadline) {
             guard recv(descriptor, &reply, reply.count, 0) >= 0 else { return Self.outcome(errno) }
             // A raw socket gets all ICMP from that address, and for IPv4 with the IP header.
             let message: ArraySlice<UInt8> = reply.dropFirst(probe.isIPv6 ? 0 : 20)
@@ -97,11 +99,11 @@ package struct ProbeSender: Sendable {
         return Probe.Outcome(code == ECONNREFUSED ? .refused : .failed, String(cString: strerror(code)).lowercased())
     }
 
-    private static func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
+    private func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
         var entry = pollfd(fd: descriptor, events: Int16(events), revents: 0)
         while poll(&entry, 1, 0) <= 0 {
             guard .now < deadline, !Task.isCancelled else { return false }
-            await Task.pause(for: .milliseconds(10))
+            await Task.pause(for: self.pollInterval)
         }
         return true
     }

@@ -20,36 +20,23 @@ struct PathProbe: Sendable {
 
     /// - Parameter isSmallOnly: leaves out the packet of full size.
     func echo(_ address: IPAddress, isSmallOnly: Bool = false) async -> NodeHealth.Echo {
-        let descriptor: CInt = Self.icmpSocket(for: address)
-        guard descriptor >= 0 else { return .untried }
-        defer { close(descriptor) }
-        let code = Self.connect(descriptor, to: address)
-        guard code == 0 else { return .failed(PodNamespace.describe(code)) }
-        guard await self.isEchoed(size: Self.smallSize, on: descriptor, isIPv6: address.isIPv6) else {
-            return .failed(PodNamespace.describe(EAGAIN))
-        }
+        let small: Probe.Outcome = await self.echo(address, size: Self.smallSize)
+        guard small.result != .untried else { return .untried }
+        guard small.result == .answered else { return .failed(small.reason ?? "") }
         if isSmallOnly { return .answered(size: Self.smallSize) }
-        let mtu: CInt = Self.option(
-            address.isIPv6 ? IPV6_MTU : IP_MTU, of: descriptor, level: CInt(address.isIPv6 ? IPPROTO_IPV6 : IPPROTO_IP))
-        let size = min(max(Int(mtu), Self.smallSize), Self.largestSize)
-        return await self.isEchoed(size: size, on: descriptor, isIPv6: address.isIPv6)
-            ? .answered(size: size) : .onlySmall(lostSize: size)
+        let size: Int = min(max(Self.route(to: address)?.mtu ?? 0, Self.smallSize), Self.largestSize)
+        return await self.echo(address, size: size).result == .answered ? .answered(size: size) : .onlySmall(lostSize: size)
     }
 
     /// A lossy path can drop a connection's SYNs and pass one echo, but hardly several in a row.
     /// - Parameter source: that of the connection. An echo from another address takes another way, such as the tunnel.
     func answersEveryEcho(_ address: IPAddress, by uplink: Uplink, from source: IPAddress) async -> Bool {
-        let descriptor: CInt = Self.icmpSocket(for: address)
-        guard descriptor >= 0 else { return false }
-        defer { close(descriptor) }
-        // An echo that cannot be sent is no evidence.
-        guard (try? uplink.apply(to: descriptor)) != nil, Self.connect(descriptor, to: address) == 0,
-            ListeningSocket.address(of: descriptor)?.ipAddress == "\(source)"
-        else { return false }
+        guard Self.route(to: address, by: uplink)?.source == "\(source)" else { return false }
+        var sender: ProbeSender = self.echoSender
+        sender.open = { family, _, _ in Self.icmpSocket(isIPv6: family == AF_INET6, by: uplink) }
         for _ in 0..<Self.echoesInARow {
-            guard await self.isEchoed(size: Self.smallSize, on: descriptor, isIPv6: address.isIPv6, attempts: 1) else {
-                return false
-            }
+            let probe = Probe(.echo, address: "\(address)", size: UInt16(Self.smallSize))
+            guard await sender.send(probe).result == .answered else { return false }
         }
         return true
     }
@@ -62,59 +49,56 @@ struct PathProbe: Sendable {
         return await sender.send(probe)
     }
 
-    private func isEchoed(size: Int, on descriptor: CInt, isIPv6: Bool, attempts: Int = PathProbe.echoesPerTimeout) async -> Bool
-    {
-        // For IPv6, the kernel sets the checksum, and leaves the IP header out of what is read.
-        let (headerLength, skipped): (Int, Int) = isIPv6 ? (40, 0) : (20, 20)
-        let (requestType, replyType): (UInt8, UInt8) = isIPv6 ? (128, 129) : (8, 0)
-        // The sequence number is the complement of the identifier, and the rest is zero, so the checksum is always the same.
-        let identifier: [UInt8] = [.random(in: 0...255), .random(in: 0...255)]
-        let body: [UInt8] = identifier + identifier.map { ~$0 } + [UInt8](repeating: 0, count: size - headerLength - 8)
-        let request: [UInt8] = [requestType, 0, 0xF7, 0xFF] + body
-        var reply = [UInt8](repeating: 0, count: size + 1)
-        for _ in 0..<attempts {
-            send(descriptor, request, request.count, 0)
-            let deadline = ContinuousClock.now + self.timeout / Self.echoesPerTimeout
-            while await self.wait(for: POLLIN, on: descriptor, until: deadline) {
-                guard recv(descriptor, &reply, size + 1, 0) == skipped + request.count, reply[skipped] == replyType else {
-                    continue
+    private var echoSender: ProbeSender {
+        var sender = ProbeSender(timeout: self.timeout / Self.echoesPerTimeout)
+        sender.pollInterval = self.pollInterval
+        return sender
+    }
+
+    /// Earlier echoes stay awaited while later ones are sent, so that a path may be both slow and lossy.
+    private func echo(_ address: IPAddress, size: Int) async -> Probe.Outcome {
+        await withTaskGroup(of: Probe.Outcome?.self) { tasks in
+            defer { tasks.cancelAll() }
+            for attempt in 0..<Self.echoesPerTimeout {
+                tasks.addTask {
+                    var sender: ProbeSender = self.echoSender
+                    let delay: Duration = sender.timeout * attempt
+                    if attempt > 0, await !Task.pause(for: delay) { return nil }
+                    sender.timeout = self.timeout - delay
+                    return await sender.send(Probe(.echo, address: "\(address)", size: UInt16(size)))
                 }
-                if reply[(skipped + 4)...].starts(with: body) { return true }
             }
+            var last = Probe.Outcome(.untried)
+            for await case let outcome? in tasks {
+                guard outcome.result == .failed || outcome.result == .refused else { return outcome }
+                last = outcome
+            }
+            return last
         }
-        return false
     }
 
-    private static func icmpSocket(for address: IPAddress) -> CInt {
-        let type = CInt(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue)
-        return socket(Self.domain(of: address), type, CInt(address.isIPv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP))
-    }
-
-    private static func domain(of address: IPAddress) -> CInt { address.isIPv6 ? AF_INET6 : AF_INET }
-
-    /// Makes the socket non-blocking. Returns `errno`, or 0.
-    private static func connect(_ descriptor: CInt, to address: IPAddress) -> CInt {
-        guard fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0, let target = try? SocketAddress(ipAddress: "\(address)", port: 0)
-        else {
-            return EINVAL
-        }
-        return target.withSockAddr { Glibc.connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
-    }
-
-    private func wait(for events: CInt, on descriptor: CInt, until deadline: ContinuousClock.Instant) async -> Bool {
-        var entry = pollfd(fd: descriptor, events: Int16(events), revents: 0)
-        while ContinuousClock.now < deadline, !Task.isCancelled {
-            if poll(&entry, 1, 0) > 0 { return true }
-            await Task.pause(for: self.pollInterval)
-        }
-        return false
-    }
-
-    private static func option(_ name: CInt, of descriptor: CInt, level: CInt) -> CInt {
-        var value: CInt = 0
+    /// What the kernel would choose for an echo; nil if none can be sent.
+    private static func route(to address: IPAddress, by uplink: Uplink = Uplink()) -> (mtu: Int, source: String?)? {
+        let descriptor: CInt = Self.icmpSocket(isIPv6: address.isIPv6, by: uplink)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        guard let target = try? SocketAddress(ipAddress: "\(address)", port: 0),
+            target.withSockAddr({ Glibc.connect(descriptor, $0, socklen_t($1)) }) == 0
+        else { return nil }
+        var mtu: CInt = 0
         var size = socklen_t(MemoryLayout<CInt>.size)
-        getsockopt(descriptor, level, name, &value, &size)
-        return value
+        getsockopt(descriptor, CInt(address.isIPv6 ? IPPROTO_IPV6 : IPPROTO_IP), address.isIPv6 ? IPV6_MTU : IP_MTU, &mtu, &size)
+        return (Int(mtu), ListeningSocket.address(of: descriptor)?.ipAddress)
+    }
+
+    /// Returns -1 if it cannot be opened.
+    private static func icmpSocket(isIPv6: Bool, by uplink: Uplink) -> CInt {
+        let type = CInt(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue)
+        let descriptor: CInt = socket(isIPv6 ? AF_INET6 : AF_INET, type, CInt(isIPv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP))
+        // An echo that would take another way is no evidence.
+        guard descriptor >= 0, (try? uplink.apply(to: descriptor)) == nil else { return descriptor }
+        close(descriptor)
+        return -1
     }
 }
 
