@@ -30,6 +30,9 @@ import Testing
         let row = ExposureRow(client: "w3", name: "web", port: nil, healthy: false, servers: [], reason: "its target is down")
         let found = findings(unhealthy: Page(rows: [row], total: 4))
         #expect(found.count == 2 && found[0].says(.warning, "web of w3", "doctor on w3") && found[1].says(.warning, "3 more"))
+        var blocked: ExposureRow = row
+        blocked.blockedOn = "c1"
+        #expect(findings(unhealthy: Page(rows: [blocked], total: 1)).map(\.remedy) == [nil])
     }
 
     @Test func aTakenPortIsToldByItsCause() {

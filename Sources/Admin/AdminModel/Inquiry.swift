@@ -60,8 +60,9 @@ package struct InquiryAnswer: Codable, Sendable, Equatable {
         package var subject: String?
         package var message: String
         package var remedy: String?
+        package var cause: String?
 
-        private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy }
+        private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy, cause }
 
         package init(check: String, status: String, message: String) {
             self.check = check

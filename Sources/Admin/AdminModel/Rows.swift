@@ -83,6 +83,8 @@ package struct ExposureRow: Codable, Sendable, Equatable {
     package var servers: [String]
     /// Why it is not healthy or has no listener; left out otherwise.
     package var reason: String?
+    /// The server whose port cannot serve it, although its client could; left out otherwise.
+    package var blockedOn: String?
     /// `udp`; left out for TCP.
     package var `protocol`: String?
     /// The address that its port listens on; left out if the servers choose it.
@@ -91,7 +93,7 @@ package struct ExposureRow: Codable, Sendable, Equatable {
     package var allowFrom: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case client, name, port, healthy, servers, reason, `protocol`, bind, allowFrom
+        case client, name, port, healthy, servers, reason, blockedOn, `protocol`, bind, allowFrom
     }
 
     package init(

@@ -1,3 +1,4 @@
+import Addresses
 import Support
 
 /// What a check has found out about one subject. It is one line of the report.
@@ -20,10 +21,16 @@ package struct Finding: Sendable, Equatable, Codable {
     package let message: String
     /// Nil if there is nothing to do, or if the message is another component's and includes the remedy.
     package let remedy: String?
+    /// What a trace has found to stop the packet. Two machines that report one cause give the same text.
+    var cause: String?
+    /// The machine that it is about, if `subject` says more than its name. Not part of the report.
+    var machine: String?
+    /// The address that it is about. Not part of the report.
+    var address: HostPort?
     /// The probe behind the finding, which `Tracer` can repeat. Not part of the report.
     var lead: Lead?
 
-    private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy }
+    private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy, cause }
 
     /// The texts may quote other machines, so they are made printable here.
     init(_ check: Check, _ status: Status, about subject: String? = nil, _ message: String, remedy: String? = nil) {
@@ -42,10 +49,21 @@ package struct Finding: Sendable, Equatable, Codable {
             about: try container.decodeIfPresent(String.self, forKey: .subject),
             try container.decode(String.self, forKey: .message),
             remedy: try container.decodeIfPresent(String.self, forKey: .remedy))
+        self.cause = try container.decodeIfPresent(String.self, forKey: .cause).map { PrintableText.clean($0, limit: 1_000) }
     }
 }
 
 extension Finding {
+    /// The same finding in other words.
+    func reworded(_ status: Status, about subject: String?, _ message: String, remedy: String?) -> Finding {
+        var finding = Finding(self.check, status, about: subject, message, remedy: remedy)
+        finding.cause = self.cause
+        finding.machine = self.machine ?? self.subject
+        finding.address = self.address
+        finding.lead = self.lead
+        return finding
+    }
+
     func with(_ lead: Lead?) -> Finding {
         var finding: Finding = self
         finding.lead = lead

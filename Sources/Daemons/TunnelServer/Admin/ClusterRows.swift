@@ -93,6 +93,7 @@ enum ClusterExposures {
         var servers: Set<String> = []
         var reason: String?
         var listener = ListenerOptions()
+        var blockedOn: String?
     }
 
     static func rows(_ directory: ClusterDirectory, _ loops: PerLoop<ServerLoop>) async -> [ExposureRow] {
@@ -117,13 +118,16 @@ enum ClusterExposures {
             else { continue }
             rows[holder]?.isHealthy = false
             rows[holder]?.reason = "\(name): \(problem)"
+            rows[holder]?.blockedOn = name
         }
-        return rows.map { holder, row in
-            ExposureRow(
+        return rows.map { holder, row -> ExposureRow in
+            var result = ExposureRow(
                 client: holder.client, name: holder.exposure, port: row.port, healthy: row.isHealthy,
                 servers: row.servers.sorted(),
                 reason: row.isHealthy ? nil : row.reason, isUDP: row.listener.isUDP, bind: PortBinding(row.listener.bind).address,
                 allowFrom: PortBinding(row.listener.bind).sources?.map(\.description))
+            result.blockedOn = row.blockedOn
+            return result
         }.sorted { ($0.client, $0.name) < ($1.client, $1.name) }
     }
 

@@ -20,7 +20,7 @@ enum FleetDiagnosis {
         let exposures = (unhealthy?.rows ?? []).map {
             Finding(
                 .workers, .warning, about: "exposure \($0.name) of \($0.client)", $0.reason ?? "unhealthy",
-                remedy: $0.reason?.hasPrefix("\(status.name): ") == true ? nil : "run gotunnelctl doctor on \($0.client)")
+                remedy: $0.blockedOn == status.name ? nil : "run gotunnelctl doctor on \($0.client)")
         }
         let rest: Finding? =
             switch unhealthy.map({ $0.total - $0.rows.count }) {

@@ -51,9 +51,11 @@ enum NodeHealthDiagnosis {
             return Finding(.nodes, isChecked ? .ok : .skipped, about: subject, Self.summary(of: health)).with(
                 Self.doubt(about: health))
         }
-        return Finding(
+        var finding = Finding(
             .nodes, worst.status, about: subject, problems.map(\.message).joined(separator: ", and "), remedy: worst.remedy
-        ).with(worst.lead)
+        )
+        finding.machine = health.node.name
+        return finding.with(worst.lead)
     }
 
     private static func doubt(about health: NodeHealth) -> Lead? {

@@ -30,7 +30,9 @@ struct ServerDiagnosis {
         var severity: Finding.Status
 
         func finding(_ check: Finding.Check, _ status: Finding.Status, _ message: String, remedy: String? = nil) -> Finding {
-            Finding(check, status, about: self.label, message, remedy: remedy)
+            var finding = Finding(check, status, about: self.label, message, remedy: remedy)
+            finding.address = self.endpoint.address
+            return finding
         }
     }
 

@@ -19,7 +19,7 @@ package enum RemoteDiagnosis {
 
     /// For `doctor --nodes`: the faults and warnings of the machines that it has found at fault.
     static func sections(atFaultIn traced: TracedFindings, besides own: String, of fleet: Fleet) async -> [DoctorReport.Section] {
-        let causes: [String] = traced.culprits.map(\.cause)
+        let causes: [String?] = traced.culprits.map(\.cause)
         let suspects: [String] = traced.result.filter { $0.status == .fault }.flatMap(\.machines) + traced.culprits.map(\.machine)
         let names: [String] = suspects.compactMap(fleet.daemon).withoutDuplicates().filter { $0 != own }
         let rows: [NodeRow] = Array(names.compactMap(fleet.machine).filter { $0.state == .online }.prefix(NodeScope.limit))
@@ -27,7 +27,7 @@ package enum RemoteDiagnosis {
             let answer: InquiryAnswer = await fleet.ask(row.name, Inquiry(.diagnose))
             var news: [Finding] = Self.findings(in: answer, of: row.name, unasked: .skipped)
             if answer.checks != nil {
-                news.removeAll { [.ok, .skipped].contains($0.status) || causes.contains(where: $0.message.contains) }
+                news.removeAll { [.ok, .skipped].contains($0.status) || causes.contains($0.cause) }
             }
             return Self.section(
                 of: row, named: row.name, news.orIfEmpty(Finding(.daemon, .ok, "finds nothing else wrong with itself")))
@@ -46,10 +46,12 @@ package enum RemoteDiagnosis {
             return [Finding(.daemon, unasked, message, remedy: "run gotunnelctl doctor on \(machine)")]
         }
         // A later version may have checks that this one does not know.
-        return checks.map {
-            Finding(
-                Finding.Check(rawValue: $0.check) ?? .daemon, Finding.Status(rawValue: $0.status) ?? .warning, about: $0.subject,
-                $0.message, remedy: $0.remedy)
+        return checks.map { check in
+            var finding = Finding(
+                Finding.Check(rawValue: check.check) ?? .daemon, Finding.Status(rawValue: check.status) ?? .warning,
+                about: check.subject, check.message, remedy: check.remedy)
+            finding.cause = check.cause.map { PrintableText.clean($0, limit: 1_000) }
+            return finding
         }
     }
 
@@ -87,6 +89,6 @@ package enum RemoteDiagnosis {
 extension Finding {
     /// The names and addresses that may stand for the machine that it is about.
     fileprivate var machines: [String] {
-        [self.subject?.split(separator: " ").last.map(String.init), self.lead?.receiver].compactMap(\.self)
+        [self.machine ?? self.subject, self.lead?.receiver].compactMap(\.self)
     }
 }

@@ -7,9 +7,7 @@ extension ServerDiagnosis {
             .filter { $0.isSilent && !$0.isUnrouted && !$0.isTranslated }.map(\.address)
         return self.findings.map { finding in
             let isFailure: Bool = finding.check == .port && [.fault, .warning].contains(finding.status)
-            guard isFailure, let target = silent.first(where: { finding.subject?.contains("\($0)") ?? false }) else {
-                return finding
-            }
+            guard isFailure, let target = finding.address, silent.contains(target) else { return finding }
             return finding.with(Lead(to: target, from: .link, at: "\(target)")?.suspecting("cannot be reached"))
         }
     }

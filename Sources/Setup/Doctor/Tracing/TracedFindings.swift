@@ -35,10 +35,9 @@ struct TracedFindings {
         if verdict.culprit != nil {
             remedy = (mayBePolicy ? "unless a NetworkPolicy wants that, " : "") + (remedy ?? lead.remedy)
         }
-        self.findings[index] = Finding(
-            old.check, status, about: old.subject, "\(lead.suspicion ?? old.message). \(verdict.text)",
-            remedy: remedy ?? old.remedy
-        ).with(lead)
+        self.findings[index] = old.reworded(
+            status, about: old.subject, "\(lead.suspicion ?? old.message). \(verdict.text)", remedy: remedy ?? old.remedy)
+        self.findings[index]?.cause = verdict.culprit?.cause
     }
 
     var result: [Finding] {
@@ -46,9 +45,8 @@ struct TracedFindings {
         for (index, others) in self.named.values {
             guard let first = findings[index], !others.isEmpty else { continue }
             let subjects: [String] = ([first.subject].compactMap(\.self) + others).withoutDuplicates()
-            findings[index] = Finding(
-                first.check, first.status, about: PrintableText.list(subjects, limit: 10), first.message, remedy: first.remedy
-            ).with(first.lead)
+            findings[index] = first.reworded(
+                first.status, about: PrintableText.list(subjects, limit: 10), first.message, remedy: first.remedy)
         }
         return findings.compactMap(\.self)
     }
