@@ -34,10 +34,12 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var distribution: String?
     /// The client's address in the node network; left out if it has none.
     package var nodeAddress: String?
+    /// The kernel modules for lack of which it carries the node network without interception; left out otherwise.
+    package var kernelLacks: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
-        case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress
+        case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress, kernelLacks
     }
 
     package init(

@@ -57,6 +57,9 @@ package struct InterceptMarker: Sendable {
     }
 
     private static func remove(_ old: InterceptSettings, keeping new: InterceptSettings?) throws(KernelError) {
+        try PolicyRouting.removeStrayRoutes()
+        // Such a kernel has never taken the rules.
+        guard KernelFeature.missing(among: KernelFeature.interception).isEmpty else { return }
         guard let new, (new.mark, new.routeTable) == (old.mark, old.routeTable) else {
             try KernelRules(old, hasIPv6: TransparentSocket.hasIPv6).remove()
             return

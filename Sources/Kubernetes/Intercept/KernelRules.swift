@@ -28,6 +28,8 @@ package struct KernelRules: RuleInstaller {
     /// Throws if the capability or a kernel module is missing. Changes nothing.
     package init(_ settings: InterceptSettings, hasIPv6: Bool) throws(KernelError) {
         try PolicyRouting.checkPermission()
+        let missing: [KernelFeature] = KernelFeature.missing(among: KernelFeature.interception)
+        guard missing.isEmpty else { throw KernelError(lacking: missing) }
         self.routing = PolicyRouting(settings, hasIPv6: hasIPv6)
         self.changes = try RoutingChanges()
         let rules = InterceptRules(settings, hasIPv6: hasIPv6)

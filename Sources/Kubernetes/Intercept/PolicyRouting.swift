@@ -97,6 +97,19 @@ package struct PolicyRouting: Sendable {
         }
     }
 
+    /// Versions before 0.8.0 added their routes without policy routing too. There they land in the main table, so that this machine
+    /// takes a controller's address for its own, at every port.
+    static func removeStrayRoutes() throws(KernelError) {
+        let families: [(AddressFamily, KernelFeature)] = [(.ipv4, .policyRouting), (.ipv6, .ipv6PolicyRouting)]
+        for (family, feature) in families where feature.isMissing {
+            // A kernel without IPv6 cannot list that family's routes either.
+            let strays: [Route]? = try? Route.all(in: Route.mainTable, family) { route in
+                route.isLocal && route.interface == Self.loopback && Owner(rawValue: route.metric) != nil
+            }
+            try Self.delete((strays ?? []).map { $0.message(RTM_DELROUTE) })
+        }
+    }
+
     func remove() throws(KernelError) {
         try self.removeLegacyRouting()
         for family in self.families {

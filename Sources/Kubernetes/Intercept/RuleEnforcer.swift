@@ -18,8 +18,9 @@ package final class RuleEnforcer: Sendable {
     private let checksDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let log = OncePer(interval: .seconds(60))
 
-    /// Throws if this machine lacks a prerequisite. Changes nothing.
+    /// Throws if this machine lacks a prerequisite. Installs nothing.
     package convenience init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(KernelError) {
+        if marker.exists { try PolicyRouting.removeStrayRoutes() }
         self.init(settings, rules: try KernelRules(settings, hasIPv6: TransparentSocket.hasIPv6), marker: marker, logger: logger)
     }
 

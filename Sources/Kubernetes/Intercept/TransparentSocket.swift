@@ -28,6 +28,8 @@ package enum TransparentSocket {
         return descriptor
     }
 
-    /// Whether this machine has IPv6 on its loopback interface.
-    package static var hasIPv6: Bool { IPAddress.ofThisMachine.contains { $0.isIPv6 && $0.isLoopback } }
+    /// Whether IPv6 can be intercepted here: the loopback interface has it, and the kernel has its policy routing.
+    package static var hasIPv6: Bool {
+        IPAddress.ofThisMachine.contains { $0.isIPv6 && $0.isLoopback } && !KernelFeature.ipv6PolicyRouting.isMissing
+    }
 }

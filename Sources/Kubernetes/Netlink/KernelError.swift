@@ -3,8 +3,17 @@ import Glibc
 /// Why interception or the node network cannot be set up, with what to do about it.
 package struct KernelError: Error, Equatable, CustomStringConvertible {
     package let description: String
+    /// The `errno` behind it, if there is one.
+    package private(set) var code: CInt?
+    /// Empty unless the cause is that the kernel does not have these.
+    package private(set) var lacks: [KernelFeature] = []
 
     package init(_ description: String) { self.description = description }
+
+    package init(lacking features: [KernelFeature]) {
+        self.description = "this machine's kernel lacks \(features.list); see \"Requirements\" in docs/install.md"
+        self.lacks = features
+    }
 
     package init(_ action: String, errno code: CInt) {
         let fix =
@@ -16,5 +25,6 @@ package struct KernelError: Error, Equatable, CustomStringConvertible {
             default: ""
             }
         self.description = "cannot \(action): \(String(cString: strerror(code)))\(fix)"
+        self.code = code
     }
 }

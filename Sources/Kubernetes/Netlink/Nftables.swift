@@ -128,7 +128,9 @@ package enum Nftables {
         let code: CInt = try Self.batch(messages, commits: commits, on: socket)
         guard code != 0 else { return }
         guard code != EPERM else { throw KernelError("change nftables", errno: code) }
-        throw KernelError(
-            "nftables: \(String(cString: strerror(code))); the kernel needs the modules in docs/install.md")
+        let missing: [KernelFeature] = KernelFeature.missing(among: KernelFeature.allCases.filter { !$0.prerequisites.isEmpty })
+        let remedy: String =
+            missing.isEmpty ? "the kernel needs the modules in docs/install.md" : "the kernel lacks \(missing.list)"
+        throw KernelError("nftables: \(String(cString: strerror(code))); \(remedy)")
     }
 }

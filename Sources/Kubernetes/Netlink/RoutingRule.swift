@@ -1,5 +1,6 @@
 import Addresses
 import CNetlink
+import Glibc
 
 /// A policy routing rule, as in ip-rule(8).
 package struct RoutingRule: Hashable, Sendable {
@@ -85,11 +86,17 @@ package struct RoutingRule: Hashable, Sendable {
         return NetlinkMessage(type: UInt16(type), flags: flags, header: header + options, attributes: attributes)
     }
 
+    /// Call this before adding a route to any table but the main one. A kernel without policy routing, for which it throws, would
+    /// put that route into the main table.
     package static func all(_ family: AddressFamily) throws(KernelError) -> [RoutingRule] {
         var rules: [RoutingRule] = []
         let header = [family.code] + [UInt8](repeating: 0, count: Self.headerLength - 1)
-        try NetlinkSocket(NETLINK_ROUTE).dump(NetlinkMessage(type: UInt16(RTM_GETRULE), header: header)) { body in
-            rules.append(Self.parse(body, family))
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        do {
+            try socket.dump(NetlinkMessage(type: UInt16(RTM_GETRULE), header: header)) { rules.append(Self.parse($0, family)) }
+        } catch {
+            guard error.code == EOPNOTSUPP || error.code == EAFNOSUPPORT else { throw error }
+            throw KernelError(lacking: [family == .ipv4 ? .policyRouting : .ipv6PolicyRouting])
         }
         return rules
     }

@@ -2,8 +2,10 @@ import AdminClient
 import AdminModel
 import Glibc
 import Identity
+import Netlink
 import Provisioning
 import Settings
+import Support
 
 /// The Kubernetes part of setting up and removing a worker. Planning only reads.
 package enum WorkerSteps {
@@ -34,7 +36,8 @@ package enum WorkerSteps {
             before = [.file(machine.path(self.dropInPath(machine)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
-        guard intercepts else { return ExtraSteps(before: before) }
+        // The kernel's review has warned of such a lack, or refused the setup.
+        guard intercepts, KernelFeature.missing(among: KernelFeature.diversion).isEmpty else { return ExtraSteps(before: before) }
         // The name comes from the network and goes into a system file.
         let unresolved = apiserverHost.flatMap { HostName.isValid($0) && !self.resolves($0) ? $0 : nil }
         if let unresolved {
@@ -74,9 +77,12 @@ package enum WorkerSteps {
 
     private static func interceptionObstacle(_ machine: Machine) async -> String? {
         do {
-            let routes = try await AdminClient(socket: machine.adminSocket(of: .client)).routes()
-            return routes.contains { $0.kind == .intercept && $0.state == .ok }
-                ? nil : "no server has sent the apiserver's addresses"
+            let admin = AdminClient(socket: machine.adminSocket(of: .client))
+            let routes: [RouteRow] = try await admin.routes().filter { $0.kind == .intercept }
+            guard !routes.contains(where: { $0.state == .ok }) else { return nil }
+            let problems: [String] = if case .client(let status) = try await admin.status() { status.problems ?? [] } else { [] }
+            let own: [String] = problems + routes.compactMap { row in row.reason.map { "\(row.destination): \($0)" } }
+            return own.isEmpty ? "no server has sent the apiserver's addresses" : PrintableText.list(own, limit: 2)
         } catch {
             return "\(error)"
         }

@@ -40,6 +40,30 @@ package struct LocalHost: SetupHost {
 
     package func holdInterruptions() -> AnyObject { Interruption() }
 
+    package func tryKernel(for features: [KernelFeature]) async -> KernelFacts {
+        let modules: [String] = KernelFeature.missing(among: features).compactMap(\.module)
+        // Not every kernel loads a module on demand. The second try shows whether this has helped.
+        if !modules.isEmpty, !self.isDryRun, self.machine.root.isEmpty {
+            _ = try? await Subprocess.run(["modprobe", "--all"] + modules)
+        }
+        return KernelFacts(missing: KernelFeature.missing(among: features), releaseWithoutModules: Self.releaseWithoutModules)
+    }
+
+    /// A container, and a kernel with everything built in, have no modules of any release.
+    private static var releaseWithoutModules: String? {
+        let directory = "/lib/modules"
+        let files = SystemFiles()
+        guard let release = SmallFile.text(at: "/proc/sys/kernel/osrelease")?.filter({ !$0.isNewline }),
+            let installed = (try? files.names(in: directory))?.filter({ files.exists("\(directory)/\($0)/kernel") })
+        else { return nil }
+        return installed.isEmpty || installed.contains(release) ? nil : release
+    }
+
+    package func lastFailure() async -> String? {
+        guard self.machine.usesSystemd else { return nil }
+        return await ServiceJournal.lastFailure(of: self.machine.unit(of: self.existing.role), since: "-1day")
+    }
+
     package func daemonState() async -> DaemonState {
         do { return DaemonState(try await self.admin.status()) } catch { return .silent("\(error)") }
     }

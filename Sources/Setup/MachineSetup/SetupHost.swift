@@ -1,5 +1,6 @@
 import AdminModel
 import Doctor
+import Netlink
 import Provisioning
 
 /// The machine that `SetupProcedure` changes, as far as one daemon is concerned. `LocalHost` is the real one.
@@ -9,7 +10,11 @@ package protocol SetupHost: Sendable {
     /// Ctrl-C has no effect for as long as the result exists.
     func holdInterruptions() -> AnyObject
 
+    func tryKernel(for features: [KernelFeature]) async -> KernelFacts
+
     func daemonState() async -> DaemonState
+    /// The error with which the daemon last ended, if systemd has kept it.
+    func lastFailure() async -> String?
     /// Whether the daemon is older than its record, as after a command that was killed between its files and the restart.
     func hasMissedRestart() async -> Bool
     /// For a daemon that systemd does not manage.

@@ -6,7 +6,7 @@ import Settings
 /// The order of `init`, `join` and `readdress`:
 ///
 /// 1. **Inspect.** See how the daemon is doing, and what the firewall admits for it.
-/// 2. **Check.** Refuse or ask while nothing has changed, and the invitation is unused.
+/// 2. **Check.** Try the kernel, and refuse or ask, while nothing has changed, and the invitation is unused.
 /// 3. **Enrol.** Exchange the invitation, if there is one. Its answer completes the plan.
 /// 4. **Write** the secret, the configuration, the firewall's rules and, last, the record.
 /// 5. **Start** the daemon, and wait until it works.
@@ -62,8 +62,9 @@ package struct SetupProcedure {
             try await self.run(extra.after)
         } catch {
             let isHalfway: Bool = !hasStarted && error as? SetupError != .interrupted
-            try await self.goBack(by: fallback, from: plan, to: before, after: error, isHalfway: isHalfway)
-            throw self.explained(error, of: plan)
+            let failure: any Error = await self.withDaemonsOwnError(error)
+            try await self.goBack(by: fallback, from: plan, to: before, after: failure, isHalfway: isHalfway)
+            throw self.withWayBack(failure, from: plan)
         }
 
         do {
@@ -85,6 +86,8 @@ package struct SetupProcedure {
 
     private func check(_ goal: SetupGoal) async throws {
         let record: SetupRecord = goal.expectedRecord
+        let kernel = KernelReview(record, over: self.existing)
+        self.console.warnBeforehand(try kernel.warnings(given: await self.host.tryKernel(for: kernel.featuresToTry)))
         if self.existing.role == .client, self.existing.record?.nodeNetwork != nil, record.nodeNetwork == nil {
             try await self.console.confirmEndOfNodeNetwork(of: self.existing)
         }
@@ -198,7 +201,15 @@ package struct SetupProcedure {
             "the earlier configuration was put back, because the new one \(fallback.failure): \(error)")
     }
 
-    private func explained(_ error: any Error, of plan: SetupPlan) -> any Error {
+    /// All that a wait sees of a daemon that has ended is that nothing answers.
+    private func withDaemonsOwnError(_ error: any Error) async -> any Error {
+        guard let timeout = (error as? SetupError)?.timeout, case .silent = await self.host.daemonState(),
+            let own = await self.host.lastFailure()
+        else { return error }
+        return SetupError(.temporary, "\(timeout): \(self.unit) has ended (\(own)); mend that, then repeat this command")
+    }
+
+    private func withWayBack(_ error: any Error, from plan: SetupPlan) -> any Error {
         guard let failure = error as? SetupError, failure.kind == .temporary, failure != .cancelled else { return error }
         return plan.move.map { SetupError(.temporary, "\(failure); or go back with \($0.wayBack)") } ?? failure
     }

@@ -2,6 +2,7 @@ import Daemon
 import Intercept
 import Logging
 import NIOCore
+import Netlink
 import Settings
 import Support
 
@@ -20,13 +21,19 @@ extension GotunnelClient {
             let enforcer = try RuleEnforcer(intercept, marker: marker, logger: self.log)
             if intercept.includesApiserver {
                 try await self.onLoop { $0.intercepted.listen(port: intercept.port, hasIPv6: enforcer.hasIPv6) }.get()
-                try await self.onLoop { $0.interception = Interception(enforcer, logger: self.log) }
+                try await self.intercept(with: .rules(enforcer))
             }
             try await self.onLoop { $0.podListeners?.listen(port: intercept.podPort, hasIPv6: enforcer.hasIPv6) }?.get()
             // Only after binding: if another client holds the listener, the rules are that client's.
             marker.replace(with: intercept, logger: self.log)
             self.problems.withLock { $0[Self.key] = nil }
             return enforcer
+        } catch let error as KernelError where settings.worksWithout(error.lacks) {
+            guard await !self.awaitsKernel else { return nil }
+            self.log.warning("the apiserver's addresses are not intercepted", metadata: ["reason": "\(error)"])
+            try await self.intercept(with: .lacking(error.lacks))
+            self.problems.withLock { $0[Self.key] = nil }
+            return nil
         } catch {
             // Not worth dropping inherited connections, or an exposure that may be the only way to repair the machine.
             guard self.handoff != nil || !settings.exposures.isEmpty || !settings.forwards.isEmpty || self.isRunning else {
@@ -40,11 +47,33 @@ extension GotunnelClient {
         }
     }
 
+    private func intercept(with means: Interception.Means) async throws {
+        try await self.onLoop { worker in
+            worker.interception = Interception(means, logger: self.log)
+            // The servers have announced the addresses already.
+            if self.isRunning { worker.links.nodeInfoChanged() }
+        }
+    }
+
+    /// Whether it runs without interception until the operator installs a kernel module.
+    private var awaitsKernel: Bool {
+        // `onLoop` fails only after the event loop has ended.
+        get async { (try? await self.onLoop { $0.interception?.missingFeatures != nil }) ?? false }
+    }
+
+    /// Nil if the start need not be repeated. For a missing module, each attempt makes the kernel run modprobe.
+    private var retryInterval: Duration? {
+        get async {
+            if self.problems.withLock({ $0[Self.key] != nil }) { return .seconds(5) }
+            return await self.awaitsKernel ? .seconds(30) : nil
+        }
+    }
+
     /// Runs until cancelled, then removes the rules. If the start has failed, it is repeated first.
     func intercept(by started: RuleEnforcer?) async {
         var enforcer = started
-        while enforcer == nil, self.problems.withLock({ $0[Self.key] != nil }) {
-            guard await Task.pause(for: .seconds(5)), !self.isDraining else { return }
+        while enforcer == nil, let interval = await self.retryInterval {
+            guard await Task.pause(for: interval), !self.isDraining else { return }
             // `startInterception` records its own failure in the status.
             enforcer = try? await self.startInterception()
         }
@@ -56,5 +85,13 @@ extension GotunnelClient {
             tasks.addTask { await self.pods?.run(enforcer) }
             await enforcer.run()
         }
+    }
+}
+
+extension ClientSettings {
+    /// The node network carries the connections to a controller's own address, so an apiserver is reached without interception.
+    fileprivate func worksWithout(_ features: [KernelFeature]) -> Bool {
+        guard let kubernetes, kubernetes.nodeNetwork.isEnabled, !kubernetes.hasPodNetwork else { return false }
+        return !features.isEmpty && features.allSatisfy(KernelFeature.diversion.contains)
     }
 }

@@ -13,7 +13,13 @@ import TunnelTransport
 
 /// Keeps the rules for the apiserver's addresses in line with an `InterceptPlan`, and resolves its names.
 final class Interception: Sendable {
-    private let enforcer: RuleEnforcer
+    enum Means {
+        case rules(RuleEnforcer)
+        /// The kernel lacks these, so the addresses are only listed.
+        case lacking([KernelFeature])
+    }
+
+    private let means: Means
     private let logger: Logger
     private let plan = Mutex(InterceptPlan())
     private let lookupsDue = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -22,10 +28,13 @@ final class Interception: Sendable {
     /// For a name that resolves; one that does not is tried at every check.
     private static let lookupInterval = Duration.seconds(30)
 
-    init(_ enforcer: RuleEnforcer, logger: Logger) {
-        self.enforcer = enforcer
+    init(_ means: Means, logger: Logger) {
+        self.means = means
         self.logger = logger
     }
+
+    var missingFeatures: [KernelFeature]? { if case .lacking(let features) = self.means { features } else { nil } }
+    private var enforcer: RuleEnforcer? { if case .rules(let enforcer) = self.means { enforcer } else { nil } }
 
     /// - Parameter announced: nil leaves the apiserver's addresses as they are.
     func update(announced: [HostPort]?, pinned: Set<HostPort>, links: [HostPort]) {
@@ -49,9 +58,10 @@ final class Interception: Sendable {
 
     var rows: [RouteRow] {
         let plan = self.plan.withLock { $0 }
-        let problem = self.enforcer.problem(with: InterceptRules.apiserverTable)
+        let problem = self.enforcer?.problem(with: InterceptRules.apiserverTable)
+        let lack: InterceptPlan.Verdict? = self.missingFeatures.map { .skipped("the kernel lacks \($0.list)") }
         return (plan.announced ?? []).map { address in
-            switch plan.verdict(on: address) {
+            switch plan.pinned.contains(address) ? .pinned : lack ?? plan.verdict(on: address) {
             case .skipped(let reason): RouteRow(destination: "\(address)", kind: .intercept, state: .refused, reason: reason)
             case .pinned: RouteRow(destination: "\(address)", kind: .intercept, via: .tunnel)
             case .intercepted:
@@ -92,7 +102,7 @@ final class Interception: Sendable {
 
     private func publish() {
         guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) else { return }
-        guard self.enforcer.set(self.enforcer.builder.apiserver(at: targets)) else { return }
+        guard let enforcer, enforcer.set(enforcer.builder.apiserver(at: targets)) else { return }
         let list = targets.map(\.description).joined(separator: " ")
         self.logger.notice("intercepting the apiserver's addresses", metadata: ["addresses": "\(list)"])
     }

@@ -29,6 +29,7 @@ enum WorkerDiagnosis {
                     )
                 ]
             }
+            guard facts.kernelLacks.isEmpty else { return [Self.withoutInterception(routed, lacking: facts.kernelLacks)] }
             let summary = "the apiserver answers at \(routed.map(\.0.destination).joined(separator: ", "))"
             let unrouted: [Finding] = facts.unrouted.sorted().map {
                 Finding(.interception, .skipped, about: $0, "this machine has no route there")
@@ -36,6 +37,16 @@ enum WorkerDiagnosis {
             return routed.compactMap { Self.problem(of: $0, $1, mark: mark) }.limited()
                 .orIfEmpty(Finding(.interception, .ok, summary)) + unrouted
         }
+    }
+
+    /// Only the controllers' own addresses can answer then, and one is enough.
+    private static func withoutInterception(_ routes: [(RouteRow, TLSOutcome)], lacking modules: [String]) -> Finding {
+        let answering: [String] = routes.compactMap { if case .connected = $0.1 { $0.0.destination } else { nil } }
+        let reach: String = answering.isEmpty ? "at none of its addresses" : "at \(answering.joined(separator: ", "))"
+        return Finding(
+            .interception, answering.isEmpty ? .fault : .warning,
+            "is off, because the kernel lacks \(modules.joined(separator: " and ")); the apiserver answers \(reach)",
+            remedy: "install what is missing, or accept it with client.kubernetes.intercept_apiserver: false")
     }
 
     private static func problem(of route: RouteRow, _ outcome: TLSOutcome, mark: String) -> Finding? {

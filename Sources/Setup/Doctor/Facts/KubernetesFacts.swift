@@ -88,6 +88,8 @@ struct WorkerFacts: Sendable {
     }
 
     var interception: Interception
+    /// The kernel modules for lack of which the client does without interception.
+    var kernelLacks: [String] = []
     var kubelet: HostPort
     var kubeletOutcome: TLSOutcome
     /// The intercepted addresses to which this machine has no route, as for lack of their address family.

@@ -74,10 +74,7 @@ package struct NodeNetworkSteps: Sendable {
             _ = try await self.address()
             return .verified
         }
-        // Files under another root may be meant for another machine.
-        let lacksTUN = self.machine.root.isEmpty && !self.machine.hasFile(TUN.path)
         return ExtraSteps(
-            first: lacksTUN ? [.task("load the kernel module tun", self.provideTUN)] : [],
             before: Self.privileges.grant(to: self.existing.role, on: self.machine),
             after: [wait], last: try self.addressSteps(),
             warnings: self.kubelet?.warnings ?? [])
@@ -215,16 +212,6 @@ package struct NodeNetworkSteps: Sendable {
         return report
     }
 
-    private func provideTUN() async throws -> Outcome {
-        // The device file shows whether it has worked.
-        _ = try? await Subprocess.run(["modprobe", "tun"])
-        guard !self.machine.hasFile(TUN.path) else { return .done }
-        throw SetupError(
-            .unavailable,
-            "the node network needs \(TUN.path), which is missing; install the kernel module tun, or give this container the device"
-        )
-    }
-
     private func routes() async throws -> NodeRoutes {
         NodeRoutes(try await AdminClient(socket: self.machine.adminSocket(of: self.existing.role)).routes())
     }
@@ -233,17 +220,21 @@ package struct NodeNetworkSteps: Sendable {
         let start = ContinuousClock.now
         while true {
             let state: NodeRoutes.State
-            do { state = try await self.routes().state } catch { state = .waiting("\(error)") }
+            var remedy = "see gotunnelctl doctor"
+            do {
+                state = try await self.routes().state
+                if self.kubelet != nil { remedy = "check that the controllers have --node-network" }
+            } catch {
+                state = .waiting("\(error)")
+            }
             switch state {
             case .up(let address): return address
             case .refused(let reason) where .now > start + Self.refusalTimeout:
                 throw SetupError(.configuration, "\(PrintableText.clean(reason, limit: 600)); then repeat this command")
             case .waiting(let reason) where .now > start + Self.addressTimeout:
-                let remedy = self.kubelet == nil ? "see gotunnelctl doctor" : "check that the controllers have --node-network"
                 throw SetupError(
-                    .temporary,
-                    "no node address after \(DurationText.format(Self.addressTimeout)): \(PrintableText.clean(reason, limit: 600)); "
-                        + "\(remedy), then repeat this command")
+                    after: Self.addressTimeout, waitingUntil: "this machine has its node address",
+                    obstacle: PrintableText.clean(reason, limit: 600), remedy: remedy)
             default: try await Task.sleep(for: .milliseconds(200))
             }
         }

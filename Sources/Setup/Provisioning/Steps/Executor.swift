@@ -122,12 +122,7 @@ package struct Executor {
                 console?.show("Stopping now could cut this machine off. The wait ends within \(DurationText.format(timeout)).")
                 hasExplained = true
             }
-            guard ContinuousClock.now < deadline else {
-                throw SetupError(
-                    .temporary,
-                    "timed out after \(DurationText.format(timeout)) waiting until \(summary): \(reason); "
-                        + "see gotunnelctl doctor, then repeat this command")
-            }
+            guard .now < deadline else { throw SetupError(after: timeout, waitingUntil: summary, obstacle: reason) }
             try await Task.sleep(for: .milliseconds(200))
         }
         return .verified

@@ -2,8 +2,8 @@ import Support
 
 /// Why a service failed to start, from its journal.
 package enum ServiceJournal {
-    static func lastFailure(of unit: String) async -> String? {
-        let command = ["journalctl", "--unit", unit, "--since", "-1min", "--lines", "50", "--output", "cat", "--quiet"]
+    package static func lastFailure(of unit: String, since: String = "-1min") async -> String? {
+        let command = ["journalctl", "--unit", unit, "--since", since, "--lines", "50", "--output", "cat", "--quiet"]
         // The journal only adds a detail to another error.
         return (try? await Subprocess.output(of: command)).flatMap(lastFailure(in:))
     }

@@ -1,0 +1,79 @@
+import Netlink
+import Provisioning
+import Settings
+
+/// What a kernel turned out to lack.
+package struct KernelFacts: Sendable {
+    let missing: [KernelFeature]
+    /// The running kernel's release, if only other releases have modules on the disk.
+    let releaseWithoutModules: String?
+
+    package init(missing: [KernelFeature], releaseWithoutModules: String? = nil) {
+        self.missing = missing
+        self.releaseWithoutModules = releaseWithoutModules
+    }
+}
+
+/// Decides whether a machine's kernel will do for what is about to be set up. Pure.
+struct KernelReview {
+    private let existing: Installation
+    private let required: [KernelFeature]
+    /// Without these, the worker does without interception.
+    private let optional: [KernelFeature]
+    /// A machine that has run without one of these goes on as it did.
+    private let requiredBefore: [KernelFeature]
+
+    init(_ record: SetupRecord, over existing: Installation) {
+        let needs = Self.needs(of: record, on: existing)
+        self.existing = existing
+        self.required = needs.required
+        self.optional = needs.optional
+        self.requiredBefore = existing.record.map { Self.needs(of: $0, on: existing).required } ?? []
+    }
+
+    var featuresToTry: [KernelFeature] { KernelFeature.allCases.filter((self.required + self.optional).contains) }
+
+    /// Throws if the setup cannot work.
+    func warnings(given facts: KernelFacts) throws(SetupError) -> [String] {
+        let needed: [KernelFeature] = facts.missing.filter(self.required.contains)
+        guard needed.isEmpty else {
+            let problem = "kernel lacks \(needed.list), which a Kubernetes \(self.existing.role.machine) needs"
+            let remedy: String = Self.remedy(for: needed, facts)
+            // Files under another root may be meant for another machine.
+            guard self.existing.machine.root.isEmpty, !needed.allSatisfy(self.requiredBefore.contains) else {
+                return ["This machine's \(problem); \(remedy)."]
+            }
+            throw SetupError(.unavailable, "nothing was changed: this machine's \(problem); \(remedy), then repeat this command")
+        }
+        guard !facts.missing.isEmpty else { return [] }
+        return [
+            "This machine's kernel lacks \(facts.missing.list), so the apiserver's addresses are not intercepted. The node network "
+                + "reaches each apiserver at its controller's InternalIP, but a connection no longer moves to another apiserver if "
+                + "that one fails, and a load balancer's address or name is dialled outside the tunnel. For interception, "
+                + "\(Self.remedy(for: facts.missing, facts))."
+        ]
+    }
+
+    private static func needs(
+        of record: SetupRecord, on existing: Installation
+    ) -> (required: [KernelFeature], optional: [KernelFeature]) {
+        guard record.kubernetes else { return ([], []) }
+        // Invalid settings are reported when the plan is made.
+        let isTurnedOff: Bool =
+            (try? existing.clientSettings(in: .current(environment: [:])))?.kubernetes?.interceptsApiserver == false
+        let intercepts: Bool = existing.role == .client && record.nodeIP == nil && !isTurnedOff
+        let pods: [KernelFeature] = record.podNetwork == nil ? [] : KernelFeature.interception
+        guard record.nodeNetwork != nil else { return (intercepts ? KernelFeature.interception : pods, []) }
+        let ofController: [KernelFeature] = existing.role == .server ? [.redirect] : []
+        return (KernelFeature.nodeNetwork + ofController + pods, intercepts ? KernelFeature.diversion : [])
+    }
+
+    private static func remedy(for features: [KernelFeature], _ facts: KernelFacts) -> String {
+        guard features.allSatisfy({ $0.module != nil }) else { return "boot a kernel that was built with that" }
+        if let release = facts.releaseWithoutModules {
+            return "reboot, because the modules of the running kernel \(release) are gone, as after an upgrade"
+        }
+        let inContainer: String = features.contains(.tun) ? " (a container needs the device /dev/net/tun)" : ""
+        return "install the kernel's further modules, or boot a kernel that has them\(inContainer)"
+    }
+}

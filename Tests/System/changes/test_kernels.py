@@ -1,0 +1,94 @@
+"""On a kernel that lacks a feature, join either works, or names it and changes nothing."""
+
+import socket
+
+import pytest
+from tunnelkit import commands
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import TRANSFER_PORT, ask, connect, ruleset, run
+
+from support import ROOT
+from support.doctor import doctor
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "cc")]
+C1 = "203.0.113.11"
+REQUIRED = {
+    "rules": "policy routing (CONFIG_IP_MULTIPLE_TABLES)", "tun": "tun (CONFIG_TUN)",
+    "netfilter": "nf_tables (CONFIG_NF_TABLES_INET)", "ct": "nft_ct (CONFIG_NFT_CT)",
+    "counter": "nft_counter (CONFIG_NFT_COUNTER)", "chain": "nft_chain_nat (CONFIG_NFT_NAT)", "nat": "nft_nat (CONFIG_NFT_NAT)",
+    "masq": "nft_masq (CONFIG_NFT_MASQ)", "reject": "nft_reject_inet (CONFIG_NFT_REJECT_INET)",
+}
+# Under --root a lack is only a warning, so the command gets the real root. It cannot write there, and a world's /run has no systemd.
+READ_ONLY = ["unshare", "--mount", "sh", "-ec", 'for top in /etc /var; do mount --bind -o ro $top $top; done; exec "$@"', "sh"]
+
+
+@pytest.fixture
+def without(world):
+    """Returns the arguments of env(1) that take a feature away."""
+    world.api_host = "0.0.0.0"
+    world.host("c1", C1)
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    world.init("c1")
+    library = world.directory / "lean-kernel.so"
+    commands.run("cc", "-shared", "-fPIC", "-o", library, ROOT / "Tests/System/support/lean-kernel.c")
+    return lambda feature: [f"LD_PRELOAD={library}", f"LACKS={feature}"]
+
+
+def network_state(host):
+    return run(host, "ip -4 route show table all", "ip rule", "ip -brief link"), ruleset(host)
+
+
+def test_each_required_feature_is_named_before_any_change(world, without):
+    def refusal(feature, *arguments):
+        result = commands.attempt(*world.launcher("w1"), *READ_ONLY, "env", *without(feature), world.programs / "gotunnelctl",
+                                  "join", *arguments, "--name", "w1", "--yes")
+        assert result.returncode == 69, result
+        return result.stderr
+
+    before, invitation = network_state("w1"), world["c1"].invite("w1")
+    for feature, name in REQUIRED.items():
+        assert f"nothing was changed: this machine's kernel lacks {name}, which" in refusal(feature, invitation)
+    assert "lacks nft_tproxy" in refusal("tproxy", invitation, "--no-node-network")
+    assert "lacks nft_redir" in refusal("redir", world["c1"].invite("--controller"), "--advertise", "192.168.1.11")
+    assert network_state("w1") == before
+    assert world["c1"].ctl("enrolment", "list")["workers"] == []
+
+
+@pytest.mark.parametrize("feature", ["socket", pytest.param("tproxy", marks=pytest.mark.long)])
+def test_the_node_network_does_without_interception(world, without, feature):
+    w1 = world.machine("w1", "client")
+    w1.launcher += without(feature)
+    world.join("w1")
+    said = world.must("w1", "join")
+    assert f"lacks nft_{feature} (CONFIG_NFT_{feature.upper()}), so the apiserver's addresses are not intercepted" in said
+    assert "done       try the apiserver" in said
+    world.wait_until_connected("w1", "c1")
+    assert w1.status()["kernel_lacks"] == [f"nft_{feature}"]
+    (finding,) = doctor(w1, "interception")
+    assert finding.startswith("warning")
+    assert f"the apiserver answers at {C1}:6443" in finding
+    connect("w1", C1, 6443).shutdown(socket.SHUT_RDWR)
+
+
+def test_a_daemon_without_policy_routing_adds_no_route_and_removes_those_of_earlier_versions(world, without):
+    def strays():
+        return run("w1", "ip route show type local")
+
+    world.join("w1")
+    w1 = world["w1"]
+    world.must("w1", "expose", TRANSFER_PORT)
+    # Its marker stays, as that of a daemon that could not remove its routes.
+    world.children.kill("w1")
+    run("w1", "nft flush ruleset", "ip link delete gotunnel0", "ip route flush table 17000",
+        f"ip route add local {C1} dev lo table main metric 1")
+    w1.launcher += without("rules")
+    w1.start()
+    world.wait_for_links("w1", 1)
+    wait_for("it says why", lambda: "CONFIG_IP_MULTIPLE_TABLES" in " ".join(w1.status().get("problems", [])))
+    assert not strays()
+    assert ask("w1", C1, TRANSFER_PORT).startswith("c1 ")
+
+    w1.stop()
+    run("w1", f"ip route add local {C1} dev lo table main metric 1")
+    world.must("w1", "leave")
+    assert not strays()
