@@ -8,6 +8,11 @@ package struct Applicant: Equatable, Sendable {
     package var waits: Bool
     /// Whether the machine configures itself from the `WorkerPlace` in the answer. Versions before 0.5.0 use only the invitation.
     package var readsPlace: Bool
+    /// The machine's own addresses, by which a server tells whether the Node of its name is this machine. Nil if there is nothing
+    /// to tell: it will be no Node of this cluster, it is a controller too, or it runs a version before 0.8.0.
+    package var addresses: [IPAddress]?
+
+    package static let addressLimit: Int = 64
 
     package init(nodeIP: IPAddress? = nil, waits: Bool = false, readsPlace: Bool = true) {
         self.nodeIP = nodeIP

@@ -168,7 +168,8 @@ package struct RecordTransaction {
         let worker: [UInt8]? = role == .worker ? self.read(RecordKind.worker.key(name)) : nil
         guard role == .worker ? worker != nil : self.voters.contains(name) else { return }
         let replacement: String =
-            "to replace it, use gotunnelctl invite \(name) " + (role == .worker ? "--replace" : "--controller --replace")
+            "a second machine needs a name of its own, which join takes as --name; to replace the first one, use gotunnelctl invite \(name) "
+            + (role == .worker ? "--replace" : "--controller --replace")
         guard let seconds = MachineRecord(worker)?.ephemeralSeconds else {
             throw EnrolmentError(.refused, "the \(role) \(name) has already joined: \(replacement)")
         }

@@ -59,7 +59,11 @@ package struct EnrolmentClient: Sendable {
     ) async throws(EnrolmentError) -> JoinAnswer {
         var request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
         request.body.writeWireText(current?.id ?? "")
-        request.body.writeMultipleIntegers(applicant.nodeIP?.ipv4 ?? 0, UInt8(flags: applicant.waits))
+        request.body.writeMultipleIntegers(applicant.nodeIP?.ipv4 ?? 0, UInt8(flags: applicant.waits, applicant.addresses != nil))
+        if let addresses = applicant.addresses?.prefix(Applicant.addressLimit) {
+            request.body.writeInteger(UInt8(addresses.count))
+            for address in addresses { request.body.writeBytes([UInt8(address.bytes.count)] + address.bytes) }
+        }
         let link = self.link(name: name, key: invitation.key)
         let body = try await Self.send(request, over: link, to: invitation.addresses + further) {
             Self.explain(invitation, unknownTo: $0)
@@ -218,7 +222,12 @@ extension LinkRequest {
         guard (try? body.readKey()) != nil, (try? body.readWireText("token id")) != nil,
             let (nodeIP, flags) = body.readMultipleIntegers(as: (UInt32, UInt8).self)
         else { return Applicant(readsPlace: false) }
-        return Applicant(nodeIP: nodeIP == 0 ? nil : IPAddress(ipv4: nodeIP), waits: flags & 1 != 0)
+        var applicant = Applicant(nodeIP: nodeIP == 0 ? nil : IPAddress(ipv4: nodeIP), waits: flags & 1 != 0)
+        guard flags & 2 != 0, let count = body.readInteger(as: UInt8.self) else { return applicant }
+        applicant.addresses = (0..<count).compactMap { _ in
+            body.readLengthPrefixedSlice(as: UInt8.self).flatMap { IPAddress(packed: $0.readableBytesView) }
+        }
+        return applicant
     }
 
     /// The credential of a join; nil if the body is invalid.

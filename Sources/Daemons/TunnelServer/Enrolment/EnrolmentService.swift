@@ -104,6 +104,11 @@ final class EnrolmentService: DialerKeys, EnrolmentHost {
             throw EnrolmentError(
                 .refused, "\(name) runs a version before 0.4.0, which would change its InternalIP: upgrade it first")
         }
+        if isWorker, let addresses = request.applicant.addresses,
+            let refusal = NodeNameCheck(name, in: self.shared)?.refusal(ofMachineWith: addresses, invitedBy: invitation)
+        {
+            throw EnrolmentError(.refused, refusal)
+        }
         // First, so that a failure here does not use up the invitation.
         let controller = isWorker ? nil : try await self.controllerDetails(for: invitation, peer.hello)
         let place: WorkerPlace = try await self.writer.commit { [overdue] transaction throws(EnrolmentError) in

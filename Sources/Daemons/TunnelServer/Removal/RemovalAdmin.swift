@@ -70,6 +70,7 @@ struct RemovalAdmin {
         plan.isOnline = directory.clientNames.contains(name)
         plan.isMissed = self.missing.contains(name) || self.shared.routing.isTunnelled(name)
         plan.isNode = self.shared.routing.watcher?.withView { $0.nodes.objects.values.contains { $0.name == name } } ?? false
+        plan.isControlPlaneNode = self.shared.routing.watcher?.withView { $0.node(named: name)?.isControlPlane } ?? false
         plan.reservedPorts = (directory.reservations[name]?.ports ?? []).filter { !$0.isReleased }.map(\.port.number).sorted()
         plan.dependants = directory.registrations.filter { Array($1.keys) == [name] && directory.ownRecord(of: $0) == nil }.keys
             .sorted()

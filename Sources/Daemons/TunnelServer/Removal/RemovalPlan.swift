@@ -17,6 +17,7 @@ struct RemovalPlan {
     var isMissed: Bool = false
     /// Whether Kubernetes has a Node of this name.
     var isNode: Bool = false
+    var isControlPlaneNode: Bool = false
     var reservedPorts: [UInt16] = []
     /// The workers that are linked to no other server than the one of this name.
     var dependants: [String] = []
@@ -46,7 +47,8 @@ struct RemovalPlan {
         case .worker: try self.describeWorker(in: &result, now: now)
         case .controller: try self.describeController(in: &result, now: now)
         }
-        if self.isNode {
+        // A worker may have joined under a controller's name, before servers refused that.
+        if self.isNode, result.role == .controller || !self.isControlPlaneNode {
             result.remaining.append("if it leaves Kubernetes too, delete its Node: kubectl delete node \(self.name)")
         }
         return result

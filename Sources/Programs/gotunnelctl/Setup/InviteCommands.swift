@@ -60,6 +60,7 @@ struct Invite: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
     @OptionGroup var options: ReportOptions
+    @OptionGroup var consent: Consent
 
     func run() async throws {
         guard name != nil || controller else {
@@ -75,6 +76,9 @@ struct Invite: AsyncParsableCommand {
         request.ephemeralSeconds = try ephemeral.map { try Self.duration($0, of: "--ephemeral") / .seconds(1) }
         request.dial = dial
         request.nodeIp = nodeIp
+        if let warning = await doubtAboutReplacing() {
+            if consent.canAsk, !options.dryRun { try consent.confirm(despite: warning) } else { Console.warn(warning) }
+        }
         let result = try await connection.client.invite(request)
         summary.ephemeralSeconds = result.invitation.ephemeralSeconds
         summary.dial = result.invitation.dial
@@ -103,6 +107,19 @@ struct Invite: AsyncParsableCommand {
         Console.warn(await doubtAboutNode(invitedBy: result))
         Console.remark("This admits \(terms). Keep it secret, and run it there as root:")
         Console.write(command + "\n")
+    }
+
+    /// Returns a warning if the invitation could take the name of a worker that runs.
+    private func doubtAboutReplacing() async -> String? {
+        // The server reports a name that is invalid.
+        guard replace, !controller, let names = try? NamePattern(name ?? "") else { return nil }
+        let workers: [NodeRow] = await connection.client.machines(matching: names.isExact ? "name=\(names)" : "role=worker")
+        let online: [String] = workers.filter { $0.role == .worker && $0.state == .online && names.matches($0.name) }.map(\.name)
+        guard !online.isEmpty else { return nil }
+        return
+            "\(PrintableText.list(online, limit: 5)) \(online.count == 1 ? "is" : "are") online. A worker gets a new token with this "
+            + "invitation, but is cut off if another machine joins with it under the same name. For a second machine, invite another "
+            + "name, and pass that to join as --name."
     }
 
     /// Returns a warning if the invitation would give a new address to a Node that may need none.

@@ -88,10 +88,7 @@ extension JoinRequest {
         try await executor.run(steps)
         console.begin(summary)
         do {
-            let nodeIP: IPAddress? = renewed?.nodeIP.flatMap { IPAddress($0) }
-            let reply = try await Self.retrying(until: deadline) {
-                try await sender(credential, Applicant(nodeIP: nodeIP, waits: $0))
-            }
+            let reply = try await Self.retrying(until: deadline) { try await sender(credential, applicant(waits: $0)) }
             guard (reply.answer.controller == nil) == (existing.role == .client) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }
@@ -101,6 +98,13 @@ extension JoinRequest {
             try executor.rollBack()
             throw error
         }
+    }
+
+    private func applicant(waits: Bool) -> Applicant {
+        var applicant = Applicant(nodeIP: renewed?.nodeIP.flatMap { IPAddress($0) }, waits: waits)
+        let isOnlyANode: Bool = existing.role == .client && existing.nodeOwner == nil && !existing.hasController
+        if isOnlyANode { applicant.addresses = IPAddress.ofThisMachine.filter(\.isRoutable) }
+        return applicant
     }
 
     private static func retrying<Reply>(

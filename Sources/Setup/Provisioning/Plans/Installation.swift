@@ -25,6 +25,8 @@ package struct Installation: Sendable {
     package var nodeOwner: String?
     /// On a worker: the kubelet that ran before the command could restart it.
     package var kubelet: RunningKubelet?
+    /// On a worker: whether this machine is a controller too.
+    var hasController: Bool = false
     /// The port of another client of this machine that its controllers dial.
     var otherDialledPort: Int?
     package var otherListeners = OtherListeners()
@@ -47,6 +49,7 @@ package struct Installation: Sendable {
         guard role == .client else { return found }
         // Files under another root are not this machine's kubelet's.
         if machine.root.isEmpty { found.kubelet = RunningKubelet.find() }
+        found.hasController = server?.configuration != nil
         found.otherDialledPort = others.compactMap(\.dialledListen).first?.port
         if !found.isNode { found.nodeOwner = others.first(where: \.isNode)?.machine.unit(of: .client) }
         return found

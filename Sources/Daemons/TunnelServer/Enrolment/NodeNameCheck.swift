@@ -1,0 +1,45 @@
+import Addresses
+import ClusterRecords
+import Kubernetes
+
+/// Decides whether a new worker may become the Node of its name. Kubernetes has one Node for a name, and a second kubelet would take
+/// it over. Pure.
+///
+/// A machine is recognised by having one of the Node's addresses. If two machines have both the same name and, say, 192.168.1.10
+/// in different homes, the second one joins, and the node network then reports the clash of addresses.
+struct NodeNameCheck {
+    let name: String
+    /// Whether a server has the name.
+    var isServer: Bool = false
+    var node: Node?
+    /// Whether a worker of this name has made that Node, and has since left, or was revoked. Its name is free again.
+    var isLeftByWorker: Bool = false
+
+    /// Nil if it may.
+    func refusal(ofMachineWith addresses: [IPAddress], invitedBy invitation: InvitationRecord) -> String? {
+        let isSameMachine: Bool = addresses.contains { self.node?.addresses.contains(.address($0)) ?? false }
+        guard !isSameMachine else { return nil }
+        let invite: String = invitation.terms.names.isExact ? "get an invitation with gotunnelctl invite NAME, and " : ""
+        let remedy = "choose another name: \(invite)repeat this command with --name NAME"
+        if self.isServer || self.node?.isControlPlane ?? false {
+            return "\(self.name) is already the name of a controller, and Kubernetes has one Node for a name; \(remedy)"
+        }
+        guard let node, !self.isLeftByWorker, !invitation.replaces else { return nil }
+        return "\(self.name) is already the name of another machine's Node\(node.primaryAddress.map { ", at \($0)" } ?? ""); "
+            + "\(remedy). If that machine is gone, run kubectl delete node \(self.name) instead"
+    }
+}
+
+extension NodeNameCheck {
+    /// Nil without Kubernetes, and for a worker that is enrolled: the records decide about that one.
+    init?(_ name: String, in shared: SharedState) {
+        guard let watcher = shared.routing.watcher, shared.enrolment.worker(name) == nil else { return nil }
+        self.init(name: name)
+        let voters: [String] = shared.directory.leadership?.voters.voters.map(\.name) ?? []
+        self.isServer = (voters + [shared.name]).contains(name)
+        self.node = watcher.withView { $0.node(named: name) }
+        let nodeCIDR: CIDR? = shared.routing.nodes == nil ? nil : shared.settings.current.kubernetes?.nodeCIDR
+        let hasNodeAddress: Bool = self.node?.internalIPv4.flatMap { nodeCIDR?.contains($0) } ?? false
+        self.isLeftByWorker = hasNodeAddress || shared.routing.isTunnelled(name)
+    }
+}
