@@ -134,6 +134,42 @@ import Testing
         #expect(warnings.first?.contains("has registered as w1") == true)
     }
 
+    /// As k3s's script does it.
+    private func uninstall() {
+        for path in ["/etc/rancher/k3s", "/var/lib/rancher/k3s", Self.unit] {
+            try? FileManager.default.removeItem(atPath: self.machine.path(path))
+        }
+    }
+
+    private var lines: [String]? { (try? self.machine.text(at: Self.own))?.split(separator: "\n").dropFirst().map(String.init) }
+
+    @Test func theHookWritesWhatANewInstallationLacksAndLeavesANodeAlone() async throws {
+        let address = NodeIP(ipv4: try #require(IPAddress("198.19.0.7")))
+        try self.install("--node-ip 198.19.0.7")
+        try await AgentHook.run(for: .k3s, on: self.machine, address: address, name: "w1")
+        #expect(self.lines == Array(Self.all.suffix(2)))
+        self.uninstall()
+        try self.install("")
+        try await AgentHook.run(for: .k3s, on: self.machine, address: address, name: nil)
+        #expect(self.lines == Array(Self.all.prefix(2)))
+        self.uninstall()
+        try self.register()
+        try await AgentHook.run(for: .k3s, on: self.machine, address: address, name: "w1")
+        #expect(self.lines == nil)
+    }
+
+    @Test(arguments: [(true, false, true), (false, true, true), (false, false, false)])
+    func aLostNameIsRestoredIfTheHookOrTheClusterKnowsIt(hasHook: Bool, hasNode: Bool, isRestored: Bool) async throws {
+        let address = NodeIP(ipv4: try #require(IPAddress("198.19.0.7")))
+        let agent = try #require(Agent(.k3s, on: self.machine))
+        try await self.join()
+        if hasHook { #expect(try await agent.keepForReinstallation(address: address)) }
+        self.uninstall()
+        try self.register()
+        _ = try await agent.setUp(address: address, worker: "w1") { hasNode }
+        #expect(self.lines == Array(Self.all.prefix(isRestored ? 3 : 2)))
+    }
+
     @Test func aCloneDoesNotKeepTheOriginalsName() async throws {
         try self.register()
         try self.write(AgentPlan.header + "node-name: \"original\"\n", to: Self.own)

@@ -18,7 +18,7 @@ struct GotunnelCtl: AsyncParsableCommand {
               c1# gotunnelctl nodes
             """,
         version: "gotunnelctl \(Version.current)\n\(TLSProviderName.versions)",
-        subcommands: [CleanUp.self, ReceiveConnection.self],
+        subcommands: [CleanUp.self, PrepareAgent.self, ReceiveConnection.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Everyday",

@@ -65,7 +65,6 @@ def test_an_agent_with_a_proxy_or_a_second_node_ip(world):
     world.must("w1", "join")
 
     units = w1.root / "etc/systemd/system"
-    units.mkdir(parents=True)
     (units / "k3s-agent.service").write_text(
         f"[Service]\nEnvironmentFile=-/etc/systemd/system/%N.service.env\nExecStart=k3s agent --node-ip {world.node('w1')}\n")
     (units / "k3s-agent.service.env").write_text(PROXY)

@@ -1,11 +1,12 @@
 """What gotunnel does for k3s and RKE2, with stand-ins. The lab runs the real k3s."""
 
 import json
+import shutil
 import socket
 import threading
 
 import pytest
-from tunnelkit import distribution, kubeapi
+from tunnelkit import commands, distribution, kubeapi
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import connect, run
 from tunnelkit.namespaces import network_namespace
@@ -88,8 +89,37 @@ def test_the_quick_start_sets_the_agent_up_and_leave_undoes_it(world, name, flan
     said = world.must("w1", "join", "--node-network")
     assert f"{name} agent --server https://{INTERNAL['c1']}:" in said
     assert "kubeadm" not in said
+
+    settings, hook = file.read_text(), world["w1"].root / f"etc/systemd/system/{name}-agent.service.d/90-gotunnel.conf"
+    shutil.rmtree(world["w1"].root / "etc/rancher")
+    commands.run("sh", "-c", hook.read_text().partition("ExecStartPre=-")[2])
+    assert file.read_text() == settings
     world.must("w1", "leave")
     assert not file.exists()
+    assert not hook.exists()
+
+
+def test_an_agent_that_has_lost_its_settings_is_recognised_and_gets_its_name_back(world):
+    world.api_host = "0.0.0.0"
+    world.host("c1", "203.0.113.11")
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    world.init("c1")
+    node = distribution.controller_node("c1", "203.0.113.11")
+    node["status"]["nodeInfo"] = {"kubeletVersion": "v1.34.1+k3s1"}
+    world.put(kubeapi.NODES, node)
+    world.join("w1")
+    root = world["w1"].root
+    world.put_node("w1", world.node("w1"))
+    # Versions before 0.8.0 wrote no drop-in.
+    for folder in "etc/rancher", "etc/systemd":
+        shutil.rmtree(root / folder)
+    (root / "var/lib/rancher/k3s/agent").mkdir(parents=True)
+    (root / "var/lib/rancher/k3s/agent/kubelet.kubeconfig").touch()
+    world.put_node("raspberrypi", "192.168.1.11")
+    wait_for("it is recognised", lambda: "raspberrypi has the LAN address of the worker w1" in world.must("c1", "nodes"))
+    assert "--node-ip" not in world.must("c1", "nodes")
+    world.must("w1", "join")
+    assert 'node-name: "w1"' in (root / "etc/rancher/k3s/config.yaml.d/90-gotunnel.yaml").read_text()
 
 
 def test_init_and_doctor_notice_a_taken_link_port_and_a_controller_without_gotunnel(world):

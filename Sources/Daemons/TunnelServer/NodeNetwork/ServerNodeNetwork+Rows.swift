@@ -43,7 +43,7 @@ extension ServerNodeNetwork {
                 }
                 return row
             } + self.ipv6Rows(table) + self.controllersWithoutServer(table) + self.nodesWithoutWorker(table)
-            + Self.untoldNodes(table)
+            + Self.untoldNodes(table) + StrayNodes(table, self.routing).rows
     }
 
     private static func untoldNodes(_ table: NodeTable) -> [RouteRow] {

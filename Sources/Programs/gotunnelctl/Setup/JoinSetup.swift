@@ -1,5 +1,6 @@
 import Addresses
 import AdminClient
+import AdminModel
 import Enrolment
 import KubernetesSetup
 import MachineSetup
@@ -47,7 +48,10 @@ struct JoinSetup {
             throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
-        let nodes = NodeNetworkSteps(existing, record: record)
+        let nodes = NodeNetworkSteps(existing, record: record) { [host = report.host(for: existing)] in
+            // Without an answer, a Node keeps the name that it has.
+            (try? await host.callBack(record.name, tag: .random(in: Probe.tags)))?.isNode ?? false
+        }
         var nodeSteps: ExtraSteps = try nodes.setUp(record.nodeNetwork)
         if record.nodeNetwork != nil { nodeSteps.warnings += try await nodes.checkAgent() }
         nodeSteps.warnings += RouterAdvertisements.warnings

@@ -32,6 +32,7 @@ struct Agent: Sendable {
     private var readsFiles: Bool { self.command.directory.hasPrefix("/") }
     private var unit: String { self.service?.name ?? "\(self.distribution)-agent" }
     private var distribution: Distribution { self.command.distribution }
+    private var hook: AgentHook { AgentHook(distribution: self.distribution, machine: self.machine) }
     private var file: String { "\(self.command.directory)/\(AgentPlan.fileName)" }
     /// Version 0.6.0 wrote this one even if the agent reads another directory.
     private var usualFile: String { "\(AgentConfiguration(self.distribution).directory)/\(AgentPlan.fileName)" }
@@ -57,18 +58,16 @@ struct Agent: Sendable {
         let taken: Set<IPAddress> = Set(((try? HostNetworks.readForeignAddresses()) ?? []).map(\.address))
         let possible: IPAddress? = given.last { !$0.isIPv6 && !$0.isLoopback && !taken.contains($0) }
         let assumed: NodeIP = address ?? NodeIP(ipv4: possible ?? NodeNetworkSettings.defaultCIDR.network)
-        let warnings: [String] = try self.plan(current, address: assumed, worker: worker).warnings
+        let warnings: [String] = try AgentPlan(current, of: self.unit, address: assumed, worker: worker, isNode: self.isNode)
+            .warnings
         guard self.isNode, self.service == nil else { return warnings }
         return warnings + [
             "No systemd unit starts the \(self.distribution) agent, so its flags are unknown. Remove any --node-ip, and restart it."
         ]
     }
 
-    private func plan(_ current: AgentConfiguration, address: NodeIP, worker: String) throws -> AgentPlan {
-        try AgentPlan(current, of: self.unit, address: address, worker: worker, isNode: self.isNode)
-    }
-
-    func setUp(address: NodeIP, worker: String) async throws -> Outcome {
+    /// - Parameter hasNode: whether the cluster has a Node of the worker's name.
+    func setUp(address: NodeIP, worker: String, hasNode: @Sendable () async -> Bool = { false }) async throws -> Outcome {
         guard !self.isServer else {
             return .skipped("this machine is a server of \(self.distribution), whose address stays as it is")
         }
@@ -78,7 +77,10 @@ struct Agent: Sendable {
         let old: String? = try self.machine.text(at: self.file)
         if let old, !old.hasPrefix(AgentPlan.header) { return .skipped("kept \(self.file), which gotunnelctl has not written") }
         let current: AgentConfiguration = try self.configuration()
-        let plan: AgentPlan = try self.plan(current, address: address, worker: worker)
+        // An agent that was installed again without gotunnel's file has registered a second Node, under the host name.
+        var hasLostName: Bool = old == nil && current.nodeName == nil && !address.ipv4Only.isGiven(by: current.nodeIPs)
+        if hasLostName, self.isNode, self.hook.nodeName != worker { hasLostName = await hasNode() }
+        let plan = try AgentPlan(current, of: self.unit, address: address, worker: worker, isNode: self.isNode && !hasLostName)
         let isInterrupted: Bool = self.machine.hasFile(self.earlierFile)
         let unread: [Step] = self.file == self.usualFile ? [] : try self.removal(of: self.usualFile)
         guard plan.text != old || isInterrupted || !unread.isEmpty else {
@@ -99,6 +101,29 @@ struct Agent: Sendable {
         return try await self.restart(process)
     }
 
+    /// Call after `setUp`. Returns whether it has changed anything.
+    func keepForReinstallation(address: NodeIP) async throws -> Bool {
+        guard !self.isServer, self.readsFiles else { return false }
+        let name: String? = try self.configuration().nodeName.flatMap { Names.processName($0.value) }
+        let steps: [Step] = try self.hook.steps(for: self.unit, address: address, name: name)
+        try await self.run(steps)
+        // An installer reloads by itself. For a unit that exists, systemd would warn that its files have changed.
+        if !steps.isEmpty, self.service != nil, self.machine.usesSystemd {
+            try await Subprocess.output(of: ["systemctl", "daemon-reload"])
+        }
+        return !steps.isEmpty
+    }
+
+    /// - Parameter name: nil leaves the Node its host name.
+    func prepareFirstStart(address: NodeIP, name: String?) async throws {
+        guard !self.isNode, !self.isServer, self.readsFiles, !self.machine.hasFile(self.earlierFile),
+            try self.machine.text(at: self.file)?.hasPrefix(AgentPlan.header) ?? true
+        else { return }
+        let plan = try AgentPlan(
+            try self.configuration(), of: self.unit, address: address, worker: name ?? self.machine.hostName, isNode: name == nil)
+        try await self.run([self.writing(plan.text)])
+    }
+
     /// Returns no step unless `setUp` has written a file.
     func undo() throws -> [Step] {
         let removals: [Step] = try Set([self.file, self.usualFile]).sorted().flatMap(self.removal)
@@ -108,7 +133,13 @@ struct Agent: Sendable {
             try await process.beginRestart()
             return .done
         }
-        return removals.isEmpty ? [] : removals + [.remove(self.machine.path(self.earlierFile)), restart]
+        // systemd would otherwise still run the hook at that restart.
+        let reload = Step.task("reload systemd's units") {
+            try await Subprocess.output(of: ["systemctl", "daemon-reload"])
+            return .done
+        }
+        let unhooking: [Step] = self.hook.removal + (self.hook.removal.isEmpty || !self.machine.usesSystemd ? [] : [reload])
+        return unhooking + (removals.isEmpty ? [] : removals + [.remove(self.machine.path(self.earlierFile)), restart])
     }
 
     /// Only an agent that worked gets its file back. For any other, the earlier settings are no better.

@@ -44,11 +44,16 @@ package struct NodeNetworkSteps: Sendable {
     /// Only an ordinary Node has one.
     private let nodeIP: IPAddress?
     private let name: String
+    private let hasNode: @Sendable () async -> Bool
 
     private var machine: Machine { self.existing.machine }
 
-    /// - Parameter record: the one that is being set up; by default the existing one.
-    package init(_ existing: Installation, record: SetupRecord? = nil) {
+    /// - Parameters:
+    ///   - record: the one that is being set up; by default the existing one.
+    ///   - hasNode: asks whether the cluster has a Node of this worker's name.
+    package init(_ existing: Installation, record: SetupRecord? = nil, hasNode: @escaping @Sendable () async -> Bool = { false })
+    {
+        self.hasNode = hasNode
         self.nodeIP = (record ?? existing.record)?.nodeIP.flatMap { IPAddress($0) }
         self.name = (record ?? existing.record)?.name ?? existing.machine.hostName
         self.existing = existing
@@ -120,7 +125,14 @@ package struct NodeNetworkSteps: Sendable {
         guard let status = try await self.clientStatus(), let distribution = self.distribution(status),
             let agent = Agent(distribution, on: self.machine)
         else { return .unchanged }
-        return try await agent.setUp(address: self.address(), worker: status.name)
+        let address: NodeIP = try await self.address()
+        // Before the first join, a Node of the worker's name is not this agent's.
+        let hasJoined: Bool = self.existing.record?.name == status.name
+        let outcome: Outcome = try await agent.setUp(address: address, worker: status.name) { [hasNode] in
+            hasJoined ? await hasNode() : false
+        }
+        let hasNewHook: Bool = try await agent.keepForReinstallation(address: address)
+        return hasNewHook && outcome == .unchanged ? .done : outcome
     }
 
     private func clientStatus() async throws -> ClientStatus? {
