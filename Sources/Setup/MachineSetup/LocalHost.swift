@@ -20,13 +20,20 @@ package struct LocalHost: SetupHost {
     private let existing: Installation
     private let environment: ConfigEnvironment
     private let isDryRun: Bool
+    private let deadline: ContinuousClock.Instant
     private let dialer: Dialer
 
-    /// - Parameter environment: the one in which the daemon reads its configuration.
-    package init(_ existing: Installation, environment: ConfigEnvironment, isDryRun: Bool, dialer: @escaping Dialer) {
+    /// - Parameters:
+    ///   - environment: the one in which the daemon reads its configuration.
+    ///   - deadline: waits and trials go on at least until then.
+    package init(
+        _ existing: Installation, environment: ConfigEnvironment, isDryRun: Bool, deadline: ContinuousClock.Instant,
+        dialer: @escaping Dialer
+    ) {
         self.existing = existing
         self.environment = environment
         self.isDryRun = isDryRun
+        self.deadline = deadline
         self.dialer = dialer
     }
 
@@ -34,7 +41,7 @@ package struct LocalHost: SetupHost {
     private var admin: AdminClient { AdminClient(socket: self.machine.adminSocket(of: self.existing.role), timeout: .seconds(5)) }
 
     package func run(_ steps: [Step], reportingTo console: any SetupConsole) async throws {
-        var executor = Executor(machine: self.machine, isDryRun: self.isDryRun, console: console)
+        var executor = Executor(machine: self.machine, isDryRun: self.isDryRun, console: console, deadline: self.deadline)
         try await executor.run(steps)
     }
 
@@ -113,7 +120,8 @@ package struct LocalHost: SetupHost {
     }
 
     package func trial(of record: SetupRecord, _ scope: SetupTrial.Scope) -> [Step] {
-        SetupTrial(self.existing, record: record) { tag in try await self.callBack(record.name, tag: tag) }.steps(scope)
+        SetupTrial(self.existing, record: record, deadline: self.deadline) { tag in try await self.callBack(record.name, tag: tag)
+        }.steps(scope)
     }
 
     /// Asks a server to connect to this worker, whose files have been written by now.

@@ -1,5 +1,7 @@
 """init and join say "ready" only after a trial."""
 
+import subprocess
+
 import pytest
 from tunnelkit import commands, distribution, kubeapi
 from tunnelkit.hosts import KUBELET_PORT, run, serve
@@ -37,7 +39,7 @@ def assert_not_ready(result, *texts):
 
 
 @pytest.mark.parametrize(("rule", "failure"), [
-    ("iifname gotunnel0 drop", f"The reply (TCP {C1}:10250 >"),
+    ("iifname gotunnel0 drop", "iifname"),
     pytest.param("iifname gotunnel0 meta length > 1400 ip protocol icmp drop", "meta length > 1400", marks=pytest.mark.long),
     pytest.param("iifname gotunnel0 ct state new drop", "ct state new drop", marks=pytest.mark.long),
     pytest.param("iifname gotunnel0 tcp dport 10250 reject with tcp reset", "reject with tcp reset", marks=pytest.mark.long),
@@ -94,6 +96,27 @@ def test_a_controller_that_answers_no_ping_is_no_failure(world):
     filter_input("c1", "ip protocol icmp drop")
     said = world.must("w1", *begin_join(world, "w1", "client", world["c1"].invite("w1")))
     assert "answers no ping, so no full-sized packet was tried" in said
+
+
+def test_a_controller_that_closes_its_kubelet_is_only_a_warning(world):
+    lay_out(world)
+    filter_input("c1", "iifname gotunnel0 tcp dport { 10250, 30000 } ct state new drop")
+    command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
+    (warning,) = world["w1"].ctl(*command)["warnings"]
+    assert warning.startswith(f"{C1}:10250 does not answer through gotunnel0")
+
+
+@pytest.mark.long
+def test_the_trial_goes_on_for_as_long_as_wait_says(world):
+    lay_out(world)
+    command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
+    filter_input("c1", "tcp dport 6443 reject with tcp reset")
+    join = world.children.start("join", world["w1"].command(*command, "--wait", "30m"), may_end=True)
+    # Without the option, it gives up after 20 s.
+    with pytest.raises(subprocess.TimeoutExpired):
+        join.wait(35)
+    run("c1", "nft delete table ip other")
+    assert join.wait(commands.TIMEOUT) == 0
 
 
 @pytest.mark.long

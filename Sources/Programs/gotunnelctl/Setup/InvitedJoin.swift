@@ -18,11 +18,10 @@ final class InvitedJoin: Admission {
     private let setup: JoinSetup
     private let request: JoinRequest
     private let invitation: Invitation
-    private let deadline: ContinuousClock.Instant
     /// Checks and questions come before the invitation is used up, so they have to assume an answer.
     private let expectedSteps: ExtraSteps
 
-    init(_ setup: JoinSetup, request: JoinRequest, invitation: Invitation, deadline: ContinuousClock.Instant) async throws {
+    init(_ setup: JoinSetup, request: JoinRequest, invitation: Invitation) async throws {
         let mode: KubernetesMode = try await setup.modes.resolve(
             for: setup.existing, invitation: setup.existing.nodeOwner == nil ? invitation : nil)
         let expected: SetupRecord = request.assumedRecord(invitation, mode: mode)
@@ -31,7 +30,6 @@ final class InvitedJoin: Admission {
         self.setup = setup
         self.request = request
         self.invitation = invitation
-        self.deadline = deadline
     }
 
     var checks: [Step] { expectedSteps.first }
@@ -49,7 +47,8 @@ final class InvitedJoin: Admission {
         let joined: Joined
         do {
             joined = try await request.send(
-                invitation, assuming: expectedRecord, isDryRun: isDryRun, deadline: deadline, console: setup.report, by: sender())
+                invitation, assuming: expectedRecord, isDryRun: isDryRun, deadline: setup.report.deadline, console: setup.report,
+                by: sender())
         } catch {
             throw try await explained(error)
         }

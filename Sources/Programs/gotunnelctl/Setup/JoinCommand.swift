@@ -34,7 +34,8 @@ struct Join: MachineCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Keep trying for this long, such as 10m, while no controller answers or an ephemeral worker has the name.",
+            "Keep trying for this long, such as 10m, while no controller answers, an ephemeral worker has the name, "
+                + "or the trial fails.",
             valueName: "duration"))
     var wait: String?
 
@@ -45,14 +46,21 @@ struct Join: MachineCommand {
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
+        _ = try patience
         if string == nil, !networks.isEmpty, try await repeatEarlierJoin() { return }
-        guard let timeout = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
-            throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
-        }
         if let failure = Self.failure(ofInvitationIn: ["join", string ?? ""]) { throw failure }
         let input: [UInt8] = readInput()
         if input.allSatisfy({ " \t\r\n".utf8.contains($0) }), try await repeatEarlierJoin() { return }
-        try await join(with: Self.parse(input), timeout: timeout)
+        try await join(with: Self.parse(input))
+    }
+
+    private var patience: Duration {
+        get throws {
+            guard let time = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
+                throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
+            }
+            return time
+        }
     }
 
     /// Returns advice if the shell has split an invitation. It repeats no argument, because each may be a part of the secret.
@@ -66,7 +74,7 @@ struct Join: MachineCommand {
                 + "run gotunnelctl join alone and paste it", exitCode: 64)
     }
 
-    private func join(with invitation: Invitation, timeout: Duration) async throws {
+    private func join(with invitation: Invitation) async throws {
         let existing: Installation = try await options.inspect(role(for: invitation))
         var request: JoinRequest = try JoinRequest(
             existing, name: name, invited: invitation.terms.names,
@@ -90,7 +98,7 @@ struct Join: MachineCommand {
         {
             try own.expectOwnPeerAddress(inviter: inviter)
         }
-        try await setup.join(by: request, invitation, deadline: .now + timeout)
+        try await setup.join(by: request, invitation)
     }
 
     private func role(for invitation: Invitation) throws -> Role {
@@ -139,7 +147,8 @@ struct Join: MachineCommand {
         JoinSetup(
             existing: existing, role: existing.role == .server ? .controller(try addresses.addresses(for: existing)) : .worker,
             modes: try networks.request(), startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
-            exposures: try exposures.requests(for: existing), report: SetupReport(options, putsResultFirst: true))
+            exposures: try exposures.requests(for: existing),
+            report: SetupReport(options, putsResultFirst: true, waitingFor: try patience))
     }
 
     private func readInput() -> [UInt8] {

@@ -18,8 +18,8 @@ struct JoinSetup {
     let exposures: [ExposureRequest]
     let report: SetupReport
 
-    func join(by request: JoinRequest, _ invitation: Invitation, deadline: ContinuousClock.Instant) async throws {
-        let admission: InvitedJoin = try await InvitedJoin(self, request: request, invitation: invitation, deadline: deadline)
+    func join(by request: JoinRequest, _ invitation: Invitation) async throws {
+        let admission: InvitedJoin = try await InvitedJoin(self, request: request, invitation: invitation)
         defer { report.showHeldSteps() }
         let (plan, state) = try await report.reach(.invited(admission), over: existing, startCommand: startCommand)
         report.summary.advice = admission.joined?.advice
@@ -48,7 +48,7 @@ struct JoinSetup {
             throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
-        let nodes = NodeNetworkSteps(existing, record: record) { [host = report.host(for: existing)] in
+        let nodes = NodeNetworkSteps(existing, record: record, deadline: report.deadline) { [host = report.host(for: existing)] in
             // Without an answer, a Node keeps the name that it has.
             (try? await host.callBack(record.name, tag: .random(in: Probe.tags)))?.isNode ?? false
         }

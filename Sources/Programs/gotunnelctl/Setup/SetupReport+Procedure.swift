@@ -7,7 +7,8 @@ import Settings
 /// Shows `SetupProcedure` to the operator.
 extension SetupReport: SetupOperator {
     func host(for existing: Installation) -> LocalHost {
-        LocalHost(existing, environment: existing.daemonEnvironment, isDryRun: options.report.dryRun) { worker in
+        LocalHost(existing, environment: existing.daemonEnvironment, isDryRun: options.report.dryRun, deadline: deadline) {
+            worker in
             (try worker.enrolmentClient(), worker.knownAddresses)
         }
     }

@@ -38,6 +38,8 @@ final class SetupReport: SetupConsole {
 
     var summary: Summary
     let options: SetupOptions
+    /// Waits and trials go on at least until then.
+    let deadline: ContinuousClock.Instant
     /// Whether the cursor is at the end of a line that announces a step.
     private var isAnnouncing = false
     private var shownWarnings: Set<String> = []
@@ -45,8 +47,9 @@ final class SetupReport: SetupConsole {
     private let holdsSteps: Bool
     private var heldSteps: [(line: String, isSkipped: Bool)] = []
 
-    init(_ options: SetupOptions, putsResultFirst: Bool = false) {
+    init(_ options: SetupOptions, putsResultFirst: Bool = false, waitingFor time: Duration = .zero) {
         self.options = options
+        deadline = .now + time
         holdsSteps = putsResultFirst && Console.isTerminal && !options.report.dryRun
         summary = Summary(dryRun: options.report.dryRun)
     }
@@ -132,11 +135,12 @@ final class SetupReport: SetupConsole {
     func report(_ step: String, _ outcome: Outcome) {
         let (result, reason): (String, String?) =
             switch outcome {
-            case .done, .verified: ("done", nil)
+            case .done, .verified, .warned: ("done", nil)
             case .unchanged: ("unchanged", nil)
             case .planned: ("planned", nil)
             case .skipped(let reason): ("skipped", reason)
             }
+        if case .warned(let warning) = outcome { warn([warning]) }
         if outcome == .done { summary.changed = true }
         summary.steps.append(Summary.Step(step: step, result: result, reason: reason))
         eraseAnnouncement()

@@ -17,7 +17,7 @@ extension SetupTrial {
         // An intercepted connection is accepted on this machine, and never enters the device.
         let intercepted: [HostPort] = try await self.admin.routes().filter { $0.kind == .intercept && $0.via != .tunnel }
             .compactMap { HostPort($0.destination) }
-        return await targets.concurrentMap { await Self.reach($0, besides: intercepted) }.best
+        return await targets.concurrentMap { await self.reach($0, besides: intercepted) }.best
             ?? .skipped(hasWorkersAsTargets ? "no worker is known to be linked" : "no server has named a controller's Node")
     }
 
@@ -64,28 +64,60 @@ extension SetupTrial {
     }
 
     /// An echo is as large as its request, so one tries both directions.
-    private static func reach(_ address: IPAddress, besides intercepted: [HostPort]) async -> Result {
+    private func reach(_ address: IPAddress, besides intercepted: [HostPort]) async -> Result {
         let probe = PathProbe(timeout: Self.timeout)
-        let device: String = NodeNetworkSettings.interface
         async let echo: NodeHealth.Echo = probe.echo(address)
         let targets: [HostPort] = Self.ports.compactMap { HostPort(host: .address(address), port: $0) }.filter {
             !intercepted.contains($0)
         }
         let failures: [String?] = await targets.concurrentMap { await probe.connect(to: $0, from: nil).failure }
-        if case let failure?? = failures.first, !failures.contains(nil) {
+        let silence: String? = failures.contains(nil) ? nil : failures.first ?? nil
+        return DeviceTrial(target: targets[0], silence: silence, echo: await echo).result(for: self.need)
+    }
+
+    private var need: DeviceTrial.Need { self.role == .server ? .connection : self.record.nodeIP == nil ? .nothing : .anyAnswer }
+}
+
+/// Judges what has come back from one machine through the device. Pure.
+struct DeviceTrial {
+    /// What this machine cannot do without, besides full-sized packets.
+    enum Need {
+        /// A controller's apiserver has to reach the workers' kubelets.
+        case connection
+        /// An ordinary Node sends the workers only the overlay's packets, but has no other trial.
+        case anyAnswer
+        /// A worker's other trials show that its device works. A controller may well close its kubelet to workers.
+        case nothing
+    }
+
+    /// The other machine's kubelet.
+    let target: HostPort
+    /// Why no connection was accepted or refused; nil if one was.
+    let silence: String?
+    let echo: NodeHealth.Echo
+
+    func result(for need: Need) -> SetupTrial.Result {
+        let device: String = NodeNetworkSettings.interface
+        let isEchoed: Bool = if case .answered = self.echo { true } else { false }
+        if case .onlySmall(let size) = self.echo {
             return .failed(
-                "\(targets[0]) does not answer through \(device) (\(failure)); look for a firewall rule, here or there, that drops "
-                    + "what arrives on that interface", Lead(to: targets[0]))
+                "small packets pass \(device) to \(self.target.host) and back, but those of \(size) bytes do not; look for a rule that drops them",
+                self.target.address.map { Lead(kind: .echo, address: $0, size: size) })
         }
-        return switch await echo {
-        case .answered: .passed
-        case .onlySmall(let size):
-            .failed(
-                "small packets pass \(device) to \(address) and back, but those of \(size) bytes do not; look for a rule that drops them",
-                Lead(kind: .echo, address: address, size: size)
-            )
-        case .failed, .untried:
-            .skipped("the connection works, but \(address) answers no ping, so no full-sized packet was tried")
+        guard let silence else {
+            return isEchoed
+                ? .passed
+                : .skipped("the connection works, but \(self.target.host) answers no ping, so no full-sized packet was tried")
         }
+        let problem = "\(self.target) does not answer through \(device) (\(silence))"
+        guard need == .nothing || (need == .anyAnswer && isEchoed) else {
+            return .failed(
+                "\(problem); look for a firewall rule, here or there, that drops what arrives on that interface",
+                Lead(to: self.target))
+        }
+        let untried: String = isEchoed ? "" : " It answers no ping either, so no full-sized packet was tried."
+        return .doubtful(
+            "\(problem). A Node does not need that, but a pod here that reads kubelets, such as metrics-server, does. For that, admit "
+                + "the port in that machine's firewall.\(untried)")
     }
 }

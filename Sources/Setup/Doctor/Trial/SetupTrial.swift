@@ -6,6 +6,9 @@ import Settings
 import Support
 
 /// Tries what a machine that `init`, `join` or `readdress` has set up must be able to do, before the command calls it ready.
+///
+/// It fails only on what the machine needs. For a worker that is the apiserver, a controller's way to its kubelet, and full-sized
+/// packets. Anything else is a warning.
 package struct SetupTrial: Sendable {
     /// A trial has failed. The machine is set up, and its daemon runs.
     package struct Failure: Error {
@@ -25,12 +28,16 @@ package struct SetupTrial: Sendable {
         case passed
         /// There is nothing to try it with yet.
         case skipped(String)
+        /// Something does not work that the machine can do without.
+        case doubtful(String)
         case failed(String, Lead? = nil)
     }
 
     let machine: Machine
     let role: Role
     let record: SetupRecord
+    /// A failed trial is repeated at least until then.
+    private let deadline: ContinuousClock.Instant
     /// Asks a server to connect to this worker, with the tag of a `Probe`.
     let callBack: @Sendable (UInt32) async throws -> CallBack
 
@@ -39,10 +46,14 @@ package struct SetupTrial: Sendable {
     /// The other machines learn of a new one within seconds.
     private static let retryTimeout: Duration = .seconds(20)
 
-    package init(_ existing: Installation, record: SetupRecord, callBack: @escaping @Sendable (UInt32) async throws -> CallBack) {
+    package init(
+        _ existing: Installation, record: SetupRecord, deadline: ContinuousClock.Instant,
+        callBack: @escaping @Sendable (UInt32) async throws -> CallBack
+    ) {
         self.machine = existing.machine
         self.role = existing.role
         self.record = record
+        self.deadline = deadline
         self.callBack = callBack
     }
 
@@ -54,10 +65,11 @@ package struct SetupTrial: Sendable {
         var steps: [Step] = []
         if self.role == .server { steps.append(self.step("see that the other controllers can dial this one", self.tryPeers)) }
         guard scope == .everything else { return steps }
+        // Once this has passed, the controller knows the new worker, and silence in the next trial is no matter of time.
+        if hasNodeNetwork, isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
         if hasNodeNetwork {
             steps.append(self.step("try a connection and a full-sized packet through \(device)", self.tryDevice))
         }
-        if hasNodeNetwork, isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
         if self.record.kubernetes, self.record.nodeIP == nil {
             steps.append(self.step("try the apiserver", isWorker ? self.tryAgentsApiserver : self.tryOwnApiserver))
         }
@@ -76,13 +88,15 @@ package struct SetupTrial: Sendable {
 
     private func step(_ summary: String, _ attempt: @escaping @Sendable () async throws -> Result) -> Step {
         .task(summary) {
-            let deadline: ContinuousClock.Instant = .now + Self.retryTimeout
+            let end: ContinuousClock.Instant = max(.now + Self.retryTimeout, self.deadline)
             while true {
                 switch try await attempt() {
                 case .passed: return .verified
                 case .skipped(let reason): return .skipped(reason)
+                case .doubtful(let warning): return .warned(PrintableText.clean(warning, limit: 1_000))
+                case .failed where .now < self.deadline: try await Task.sleep(for: .seconds(1))
                 case .failed(let reason, let lead):
-                    let isLast: Bool = .now > deadline
+                    let isLast: Bool = .now > end
                     if let verdict = await self.verdict(on: lead), let culprit = verdict.culprit,
                         isLast || culprit.isForeignRule
                     {
@@ -99,5 +113,8 @@ package struct SetupTrial: Sendable {
 
 extension [SetupTrial.Result] {
     /// One target that passes shows that this machine works. The others may be switched off.
-    var best: SetupTrial.Result? { self.contains(.passed) ? .passed : self.first }
+    var best: SetupTrial.Result? {
+        if self.contains(.passed) { return .passed }
+        return self.first { if case .doubtful = $0 { true } else { false } } ?? self.first
+    }
 }

@@ -44,15 +44,20 @@ package struct NodeNetworkSteps: Sendable {
     /// Only an ordinary Node has one.
     private let nodeIP: IPAddress?
     private let name: String
+    private let deadline: ContinuousClock.Instant
     private let hasNode: @Sendable () async -> Bool
 
     private var machine: Machine { self.existing.machine }
 
     /// - Parameters:
     ///   - record: the one that is being set up; by default the existing one.
+    ///   - deadline: the wait for the node address goes on at least until then.
     ///   - hasNode: asks whether the cluster has a Node of this worker's name.
-    package init(_ existing: Installation, record: SetupRecord? = nil, hasNode: @escaping @Sendable () async -> Bool = { false })
-    {
+    package init(
+        _ existing: Installation, record: SetupRecord? = nil, deadline: ContinuousClock.Instant = .now,
+        hasNode: @escaping @Sendable () async -> Bool = { false }
+    ) {
+        self.deadline = deadline
         self.hasNode = hasNode
         self.nodeIP = (record ?? existing.record)?.nodeIP.flatMap { IPAddress($0) }
         self.name = (record ?? existing.record)?.name ?? existing.machine.hostName
@@ -230,6 +235,7 @@ package struct NodeNetworkSteps: Sendable {
 
     private func address() async throws -> NodeIP {
         let start = ContinuousClock.now
+        let timeout: Duration = Self.addressTimeout.extended(until: self.deadline)
         while true {
             let state: NodeRoutes.State
             var remedy = "see gotunnelctl doctor"
@@ -243,9 +249,9 @@ package struct NodeNetworkSteps: Sendable {
             case .up(let address): return address
             case .refused(let reason) where .now > start + Self.refusalTimeout:
                 throw SetupError(.configuration, "\(PrintableText.clean(reason, limit: 600)); then repeat this command")
-            case .waiting(let reason) where .now > start + Self.addressTimeout:
+            case .waiting(let reason) where .now > start + timeout:
                 throw SetupError(
-                    after: Self.addressTimeout, waitingUntil: "this machine has its node address",
+                    after: timeout, waitingUntil: "this machine has its node address",
                     obstacle: PrintableText.clean(reason, limit: 600), remedy: remedy)
             default: try await Task.sleep(for: .milliseconds(200))
             }

@@ -14,12 +14,16 @@ package protocol SetupConsole {
 package struct Executor {
     private let machine: Machine
     private let console: (any SetupConsole)?
+    private let deadline: ContinuousClock.Instant
     private var files: FileChanges
     /// Nil outside `Step.uninterrupted`.
     private var interruption: Interruption?
 
-    /// - Parameter console: nil to report nothing.
-    package init(machine: Machine, isDryRun: Bool, console: (any SetupConsole)?) {
+    /// - Parameters:
+    ///   - console: nil to report nothing.
+    ///   - deadline: waits go on at least until then.
+    package init(machine: Machine, isDryRun: Bool, console: (any SetupConsole)?, deadline: ContinuousClock.Instant = .now) {
+        self.deadline = deadline
         self.machine = machine
         self.console = console
         files = FileChanges(isDryRun: isDryRun)
@@ -114,7 +118,9 @@ package struct Executor {
         }
     }
 
-    private func wait(until summary: String, _ timeout: Duration, _ obstacle: () async -> String?) async throws -> Outcome {
+    private func wait(until summary: String, _ usual: Duration, _ obstacle: () async -> String?) async throws -> Outcome {
+        // The machine may be cut off until an uninterrupted wait has ended, so that one is never extended.
+        let timeout: Duration = interruption == nil ? usual.extended(until: self.deadline) : usual
         let deadline = ContinuousClock.now + timeout
         var hasExplained: Bool = false
         while let reason = await obstacle() {
@@ -133,4 +139,11 @@ package struct Executor {
 
 extension Outcome {
     fileprivate var unlessUnchanged: Outcome? { self == .unchanged ? nil : self }
+}
+
+extension Duration {
+    /// This timeout or, if that is longer, the whole seconds that are left until the deadline.
+    package func extended(until deadline: ContinuousClock.Instant) -> Duration {
+        max(self, .seconds((deadline - .now).components.seconds))
+    }
 }

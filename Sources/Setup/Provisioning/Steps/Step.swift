@@ -65,6 +65,8 @@ package enum Outcome: Sendable, Equatable {
     case done
     /// The step waited for a condition, and changed nothing.
     case verified
+    /// It has found nothing that stops the command, but something that the operator should know.
+    case warned(String)
     /// There was nothing to do.
     case unchanged
     /// The step was skipped for the given reason, and the command continues.
