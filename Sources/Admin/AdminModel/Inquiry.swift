@@ -12,7 +12,7 @@ package struct InquiryRequest: Codable, Sendable {
     }
 }
 
-/// All that a server can ask of another daemon for `gotunnelctl doctor`. It names no command and no file.
+/// All that a server can ask of another daemon for `gotunnelctl doctor` and `readdress`. It names no command and no file.
 package struct Inquiry: Codable, Sendable, Equatable {
     package enum Action: String, Codable, Sendable {
         /// Run doctor's checks, with the daemon's privileges.
@@ -25,6 +25,8 @@ package struct Inquiry: Codable, Sendable, Equatable {
         case read
         /// End the trace.
         case unwatch
+        /// Have a worker try each address at which it knows `server`.
+        case dial
     }
 
     package static let probeLimit: Int = 64
@@ -33,8 +35,10 @@ package struct Inquiry: Codable, Sendable, Equatable {
     package var probes: [Probe]
     /// How long `send` waits for an answer.
     package var milliseconds: Int?
+    /// The name of the server that `dial` is about.
+    package var server: String?
 
-    private enum CodingKeys: String, CodingKey { case action, probes, milliseconds }
+    private enum CodingKeys: String, CodingKey { case action, probes, milliseconds, server }
 
     package init(_ action: Action, _ probes: [Probe] = [], milliseconds: Int? = nil) {
         self.action = action
@@ -45,10 +49,11 @@ package struct Inquiry: Codable, Sendable, Equatable {
     /// Such an inquiry fits into a frame. The longest address has 45 characters.
     package var isWithinLimits: Bool {
         self.probes.count <= Self.probeLimit && self.probes.allSatisfy { $0.address.utf8.count <= 45 }
+            && (self.server?.utf8.count ?? 0) <= 253
     }
 
     /// How long a server waits for the answer.
-    package var timeout: Duration { self.action == .diagnose ? .seconds(65) : .seconds(8) }
+    package var timeout: Duration { .seconds(self.action == .diagnose ? 65 : self.action == .dial ? 20 : 8) }
 }
 
 /// The answer to an `Inquiry`. It has `refusal`, or the field that belongs to the action.
@@ -71,6 +76,20 @@ package struct InquiryAnswer: Codable, Sendable, Equatable {
         }
     }
 
+    /// What became of a worker's handshake with one address of a server.
+    package struct Dial: Codable, Sendable, Equatable {
+        package var address: String
+        /// Nil if a server of its cluster has answered.
+        package var failure: String?
+
+        private enum CodingKeys: String, CodingKey { case address, failure }
+
+        package init(address: String, failure: String?) {
+            self.address = address
+            self.failure = failure
+        }
+    }
+
     /// Encoded, an answer fits into a frame and into a request link's response.
     package static let sizeLimit: Int = 56 << 10
 
@@ -80,10 +99,16 @@ package struct InquiryAnswer: Codable, Sendable, Equatable {
     /// One for each probe.
     package var outcomes: [Probe.Outcome]?
     package var trace: TraceReport?
+    /// Empty for a daemon that dials no server.
+    package var dials: [Dial]?
 
-    private enum CodingKeys: String, CodingKey { case refusal, checks, outcomes, trace }
+    private enum CodingKeys: String, CodingKey { case refusal, checks, outcomes, trace, dials }
 
-    package init(refusal: String? = nil, checks: [Check]? = nil, outcomes: [Probe.Outcome]? = nil, trace: TraceReport? = nil) {
+    package init(
+        refusal: String? = nil, checks: [Check]? = nil, outcomes: [Probe.Outcome]? = nil, trace: TraceReport? = nil,
+        dials: [Dial]? = nil
+    ) {
+        self.dials = dials
         self.refusal = refusal
         self.checks = checks
         self.outcomes = outcomes

@@ -41,7 +41,7 @@ package final class GotunnelClient: Service {
     let party: LocalParty
     private let state: ClientState
     /// The credentials in use, to tell a reload what has changed.
-    private let proof: Mutex<ClientCredentials.Proof>
+    let proof: Mutex<ClientCredentials.Proof>
     private let inherited: InheritedState?
     private let ending = AsyncStream.makeStream(of: String.self)
     private let draining = Atomic<Bool>(false)

@@ -118,6 +118,35 @@ def test_a_mistyped_address_does_not_replace_the_one_that_works(world):
     wait_for_link(world, 443)
 
 
+def test_an_address_counts_once_a_worker_has_reached_it(world):
+    new = "203.0.113.12"
+    set_up(world)
+    run("c1", f"ip address add {new}/24 dev eth0")
+    run("internet", f"nft table ip hoster {{ chain f {{ type filter hook forward priority 0 ; ip daddr {new} reject ; }} ; }}")
+    move = ["readdress", "--advertise", new]
+    world.must("c1", *move)
+    restart(world, "c1")
+    wait_for("the command names w1", lambda: f"WARNING: w1 cannot reach {new}:17000" in world.must("c1", *move))
+    run("internet", "nft delete table ip hoster")
+    assert "done       have the workers try this controller's address" in (said := world.must("c1", *move))
+    assert "WARNING" not in said
+
+
+def test_a_private_address_is_named_by_init_and_by_a_distant_join(world):
+    world.site("cloud", C1, c1="172.31.0.11", w2="172.31.0.12")
+    world.site("router", W1, w1="192.168.1.11")
+    run("internet", "ip route add unreachable 172.16.0.0/12")
+    world.machine("c1", "server").set_up("init", "--advertise", "172.31.0.11")
+    cause = "advertises the private address 172.31.0.11"
+    assert cause in world.must("c1", "init")
+    invitation = world["c1"].invite("w*")
+    world["c1"].stop()
+    for name, is_distant in ("w1", True), ("w2", False):
+        world.machine(name, "client")
+        failed = world.type(name, "join", invitation, "--name", name)
+        assert (failed.returncode, cause in failed.stderr) == (69, is_distant), failed
+
+
 def test_readdress_names_the_workers_that_it_would_lose_and_asks(world):
     set_up(world)
     world.join("w2")

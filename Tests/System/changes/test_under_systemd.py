@@ -6,6 +6,7 @@ import pytest
 from labkit.lab import CACHE
 from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
 
 from lab.neighbours import COPY_FIREWALLS
 from support.processes import new_world
@@ -88,6 +89,16 @@ def test_an_agent_that_does_not_come_back_gets_its_files_back(world, debs):
         w1.path(f"{FILE}.earlier").touch()
         assert w1.ctl("join")["changed"]
         assert starts() == count + 1
+
+        # What the uninstall script deletes, and the installer writes again.
+        settings, unit = w1.path(FILE).read_text(), "/etc/systemd/system/k3s-agent.service"
+        w1.run("sh", "-ec", f"""systemctl stop k3s-agent; mv {unit} /run/unit; systemctl daemon-reload
+            rm -rf /etc/rancher/k3s /var/lib/rancher/k3s
+            mv /run/unit {unit}; systemctl daemon-reload; systemctl start k3s-agent""")
+        assert w1.path(FILE).read_text() == settings
+        w1.ctl("leave", "--yes")
+        assert "gotunnel" not in w1.run("systemctl", "show", "--property=ExecStartPre", "k3s-agent")
+        assert not w1.path(FILE).exists()
 
 
 def test_a_linked_worker_gets_its_configuration_back(world, debs):
@@ -198,3 +209,16 @@ def test_readdress_waits_for_its_workers_and_says_how_to_go_back(world, debs):
             world.wait_for_links("w1", 1)
         c1.ctl("readdress", "--advertise", f"{C1}:8443")
         assert ":8443" in c1.run("ss", "-Hltn")
+
+
+def test_readdress_fails_while_its_workers_are_back_only_by_the_old_address(world, debs):
+    new = "203.0.113.12"
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    with installed_machine(world, debs, "c1", C1, "server") as c1:
+        c1.ctl("init", "--advertise", C1)
+        world.machine("w1", "client").set_up("join", c1.ctl("invite", "w1")["invitation"])
+        c1.run("ip", "address", "add", f"{new}/24", "dev", "eth0")
+        run("internet", f"nft table ip hoster {{ chain f {{ type filter hook forward priority 0 ; ip daddr {new} drop ; }} ; }}")
+        failed = attempt(c1, "readdress", "--advertise", new)
+        assert (failed.returncode, f"w1 cannot reach {new}:17000" in failed.stderr) == (69, True), failed
+        c1.run("sh", "-c", failed.stderr.rpartition(" with ")[2], timeout=120)

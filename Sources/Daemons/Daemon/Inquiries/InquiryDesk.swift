@@ -15,6 +15,7 @@ package actor InquiryDesk {
 
     private let diagnosis: OwnDiagnosis
     private let logger: Logger
+    private let dial: @Sendable (_ server: String) async -> [InquiryAnswer.Dial]
     /// By the probe's tag.
     private var watches: [UInt32: Watch] = [:]
     /// Servers that ask while a diagnosis runs share its result.
@@ -26,8 +27,13 @@ package actor InquiryDesk {
     private static let inquiryLimit: Int = 8
     private static let longestWait: Int = 5_000
 
-    /// - Parameter configuration: the daemon's file.
-    package init(configuration: String, logger: Logger) {
+    /// - Parameters:
+    ///   - configuration: the daemon's file.
+    ///   - dial: tries a server's addresses.
+    package init(
+        configuration: String, logger: Logger, dial: @escaping @Sendable (String) async -> [InquiryAnswer.Dial] = { _ in [] }
+    ) {
+        self.dial = dial
         self.diagnosis = OwnDiagnosis(configuration: configuration)
         self.logger = logger
     }
@@ -40,6 +46,7 @@ package actor InquiryDesk {
             switch (inquiry.action, inquiry.probes.first) {
             case (.diagnose, _): return await self.diagnose(for: server)
             case (.send, _): return await Self.send(inquiry)
+            case (.dial, _): return InquiryAnswer(dials: await self.dial(inquiry.server ?? server))
             case (.watch, let probe?): try self.watch(probe)
             case (.read, let probe?): return InquiryAnswer(trace: try await self.renew(probe.tag).report())
             case (.unwatch, let probe?): self.unwatch(probe.tag)

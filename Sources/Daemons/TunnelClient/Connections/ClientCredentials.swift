@@ -22,7 +22,7 @@ package enum ClientCredentials {
         private let tls: TLSContext
         private let credential: DialerCredential
         private let pins: CertificatePins
-        private let proxy: ProxyPolicy
+        let proxy: ProxyPolicy
         private let frontCAs: FrontAuthorities
         private let frontHeaders: WebSocketHeaders.Resolved
 

@@ -86,7 +86,8 @@ struct Init: MachineCommand {
         _ = await report.describe(nodes, awaitsControllers: awaitsControllers)
         if report.summary.running == true { report.summary.advice = try await status(of: existing)?.engineWarning }
         if !self.addresses.isEmpty { report.warn(about: addresses) }
-        try report.finish([state, controllers, "To add a worker:\n\n  \(existing.command("invite NAME"))"])
+        let scope: [String] = [AddressScope(addresses.advertise)?.notice].compactMap(\.self)
+        try report.finish([state] + scope + [controllers, "To add a worker:\n\n  \(existing.command("invite NAME"))"])
     }
 
     private func status(of existing: Installation) async throws -> ServerStatus? {

@@ -5,6 +5,7 @@ import Enrolment
 import Identity
 import KubernetesSetup
 import MachineSetup
+import Netlink
 import Provisioning
 import Settings
 import TunnelTransport
@@ -93,10 +94,15 @@ final class InvitedJoin: Admission {
         let link: RequestLink = try existing.enrolmentClient(proxy: proxy, listen: nil).link(
             name: request.name, key: invitation.key)
         let addresses: [HostPort] = invitation.addresses.compactMap { HostPort.server($0.text) }
-        guard addresses.allSatisfy({ link.proxy.proxy(for: "\($0.host)") == nil }),
-            let explanation = await JoinExamination.explanation(for: addresses, over: link)
-        else { return error }
-        return EnrolmentError(
-            .unreachable, explanation + (existing.role == .client ? ". If this network needs a proxy, pass --proxy" : ""))
+        let isDirect: Bool = addresses.allSatisfy { link.proxy.proxy(for: "\($0.host)") == nil }
+        var text: String = failure.description
+        if isDirect, let explanation = await JoinExamination.explanation(for: addresses, over: link) {
+            text = explanation + (existing.role == .client ? ". If this network needs a proxy, pass --proxy" : "")
+        }
+        if let scope = AddressScope(addresses), !scope.addresses.contains(where: { !$0.isLoopback && HostNetworks.isOnLink($0) })
+        {
+            text += ". \(scope.cause)"
+        }
+        return EnrolmentError(.unreachable, text)
     }
 }

@@ -65,7 +65,8 @@ struct Readdress: MachineCommand {
         let state: String = try await report.reach(
             .planned(SetupChange(plan)), over: existing, startCommand: existing.startCommand(), trying: .links
         ).state
-        try report.finish([state])
+        let scope: AddressScope? = try plan.record.controller.flatMap { AddressScope(try ControllerAddresses($0).advertise) }
+        try report.finish([state, scope?.notice].compactMap(\.self))
     }
 
     private func readdressDialledWorker() async throws {

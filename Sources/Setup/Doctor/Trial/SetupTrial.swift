@@ -36,6 +36,7 @@ package struct SetupTrial: Sendable {
     let machine: Machine
     let role: Role
     let record: SetupRecord
+    private let earlierRecord: SetupRecord?
     /// A failed trial is repeated at least until then.
     private let deadline: ContinuousClock.Instant
     /// Asks a server to connect to this worker, with the tag of a `Probe`.
@@ -53,6 +54,7 @@ package struct SetupTrial: Sendable {
         self.machine = existing.machine
         self.role = existing.role
         self.record = record
+        self.earlierRecord = existing.record
         self.deadline = deadline
         self.callBack = callBack
     }
@@ -64,6 +66,9 @@ package struct SetupTrial: Sendable {
         let isWorker: Bool = self.role == .client && self.record.nodeIP == nil
         var steps: [Step] = []
         if self.role == .server { steps.append(self.step("see that the other controllers can dial this one", self.tryPeers)) }
+        if let trial = AddressTrial(from: self.earlierRecord, to: self.record, evenIfUnchanged: scope == .links) {
+            steps.append(self.step("have the workers try this controller's address") { try await self.tryAddresses(trial) })
+        }
         guard scope == .everything else { return steps }
         // Once this has passed, the controller knows the new worker, and silence in the next trial is no matter of time.
         if hasNodeNetwork, isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
