@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import AdminModel
 import Glibc
@@ -47,6 +48,20 @@ package enum WorkerSteps {
             await self.interceptionObstacle(machine)
         }
         return ExtraSteps(before: before, after: [wait])
+    }
+
+    /// Returns what `NO_PROXY` needs, if this environment has a proxy and the machine is yet to become a Node.
+    package static func proxyWarning(in environment: [String: String], on machine: Machine) async -> String? {
+        // The daemon has just passed its trial. If it no longer answers, only this advice is lost.
+        guard !machine.isKubernetesNode, let proxy = ProxyEnvironment(environment, place: "this shell"),
+            let rows = try? await AdminClient(socket: machine.adminSocket(of: .client)).routes()
+        else { return nil }
+        let hosts: [Host] = rows.filter { $0.kind == .intercept }.compactMap { HostPort($0.destination)?.host }
+            .withoutDuplicates()
+        let addresses: [CIDR] = hosts.compactMap { if case .address(let address) = $0 { CIDR(address) } else { nil } }
+        return proxy.warningForShell(
+            destinations: [NodeRoutes(rows).ownRange].compactMap(\.self) + addresses,
+            names: hosts.compactMap { if case .name(let name) = $0 { name } else { nil } })
     }
 
     /// Empty on a machine without Kubernetes.

@@ -1,5 +1,4 @@
 import Addresses
-import FoundationEssentials
 
 /// The kubelet process in this network namespace. Unlike its files, it shows which flags are in effect.
 package struct RunningKubelet: Sendable, Equatable {
@@ -20,15 +19,7 @@ package struct RunningKubelet: Sendable, Equatable {
     package func uses(_ addresses: NodeIP) -> Bool { nodeIP == addresses.ipv4 && (addresses.ipv6 ?? nodeIPv6) == nodeIPv6 }
 
     package static func find() -> RunningKubelet? {
-        // A process may end meanwhile, or be another user's.
-        let namespace = { (pid: String) in try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(pid)/ns/net") }
-        let own = namespace("self")
-        let entries = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-        for pid in entries where Int(pid) != nil && namespace(pid) == own {
-            let command = (try? FileChanges.read("/proc/\(pid)/cmdline"))?.text.split(separator: "\0").map(String.init)
-            if let kubelet = RunningKubelet(command: command ?? []) { return kubelet }
-        }
-        return nil
+        RunningProcess.all.lazy.compactMap { RunningKubelet(command: $0.command) }.first
     }
 }
 

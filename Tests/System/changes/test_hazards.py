@@ -1,5 +1,7 @@
 """init and join say what a distant Node will break, and doctor repeats it for as long as it holds."""
 
+import shlex
+
 import pytest
 from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import run, wait_for
@@ -81,6 +83,37 @@ def test_an_agent_with_a_proxy_or_a_second_node_ip(world):
     # The device outlasts the daemon, and its address is no conflict.
     w1.stop()
     world.must("w1", "join")
+
+
+def test_a_proxy_in_the_shell_of_join(world):
+    def join(*variables):
+        w1.launcher += variables
+        return w1.ctl("join").get("warnings", [])
+
+    world.host("c1", C1)
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    world.init("c1")
+    world.join("w1")
+    w1 = world["w1"]
+    (warning,) = join("HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY=localhost")
+    assignment = warning.partition("export ")[2].strip("'")
+    assert assignment == f"NO_PROXY=localhost,198.19.0.0/16,10.96.0.1,{C1}"
+    assert join(assignment) == []
+
+
+def test_an_apiservers_proxy_is_found_after_init_with_a_kubeconfig(world):
+    world.host("c1", C1)
+    world.init("c1")
+    c1 = world["c1"]
+    apiserver = [*world.launcher("c1"), "env", *PROXY.split(), "bash", "-c", "exec -a kube-apiserver sleep 3600"]
+    beside = f"{shlex.join(apiserver)} & until grep -q ^kube /proc/$!/cmdline; do sleep 0.1; done"
+    assert "NO_PROXY=localhost,10.0.0.0/8,198.19.0.0/16" in " ".join(doctor(c1, "kubernetes", beside=beside))
+
+    manifest = c1.root / "etc/kubernetes/manifests/kube-apiserver.yaml"
+    manifest.parent.mkdir(parents=True)
+    manifest.write_text("""spec: {containers: [{name: kube-apiserver, command: [kube-apiserver],
+        env: [{name: HTTPS_PROXY, value: "http://192.0.2.8:3128"}]}]}""")
+    assert "kubectl set env" in warnings(c1, "kubernetes")[0]
 
 
 @pytest.mark.parametrize("sign", ["var/lib/rancher/k3s/server/db/state.db", "etc/kubernetes/manifests/kube-apiserver.yaml"])

@@ -86,6 +86,11 @@ struct JoinSetup {
         var paragraphs: [String] = opening
         paragraphs += try await expose(isRunning: report.summary.running ?? false)
         if case .controller(let addresses) = role, existing.record == nil { report.warn(about: addresses) }
+        if case .worker = role, plan.record.kubernetes, plan.record.nodeIP == nil, report.summary.running ?? false,
+            let warning = await WorkerSteps.proxyWarning(in: ConfigSource.configEnvironment.environment, on: existing.machine)
+        {
+            report.warn([warning])
+        }
         if let next = await report.describe(nodes) {
             paragraphs += next
         } else if plan.record.nodeIP != nil {

@@ -1,5 +1,6 @@
 import Addresses
 import AdminClient
+import Kubernetes
 import Provisioning
 import Settings
 
@@ -20,27 +21,32 @@ package struct ControllerHazards: Sendable {
 
     package func find() async -> [Hazard] {
         guard self.mode.nodeNetwork != nil else { return [] }
-        guard let cluster = try? ClusterAccess(self.machine, apiserver: self.mode.apiserver) else { return self.proxies(nil) }
+        guard let cluster = try? ClusterAccess(self.machine, apiserver: self.mode.apiserver) else { return self.proxies }
         async let listedNodes = try? cluster.kubectl.get(KubernetesObject.List.self, "nodes")
         let daemonSets: [Workload] = (try? await cluster.kubectl.daemonSets()) ?? []
         let nodes: [KubernetesObject] = await listedNodes?.items ?? []
         async let announcements: [Hazard] = self.announcements(by: daemonSets, on: nodes, cluster.kubectl)
         let cni: CNI? = try? await CNISteps(kubectl: cluster.kubectl).recognise(among: daemonSets).cni
-        return await self.proxies(cluster.plane) + self.refused((cni?.neededPorts ?? []) + Self.registryMirrors(on: nodes))
+        return await self.proxies + self.refused((cni?.neededPorts ?? []) + Self.registryMirrors(on: nodes))
             + announcements
     }
 
     /// With the egress selector, the apiserver asks for kubelets by name, and `EgressSteps` warns of that.
-    private func proxies(_ plane: ControlPlane?) -> [Hazard] {
+    private var proxies: [Hazard] {
         guard !self.mode.hasEgress else { return [] }
-        if let plane {
-            return [plane.manifest.proxy?.hazard(ofApiserverIn: ApiserverManifest.title, nodeCIDR: self.nodeCIDR)].compactMap(
-                \.self)
+        // kubeadm's manifest counts also if the operator has named a kubeconfig.
+        if let text = try? self.machine.text(at: ApiserverManifest.title), let manifest = try? ApiserverManifest(text) {
+            return [manifest.proxy?.hazard(ofApiserverIn: ApiserverManifest.title, nodeCIDR: self.nodeCIDR)].compactMap(\.self)
         }
-        return Distribution.allCases.filter(\.hasAgentTunnels).compactMap { distribution in
-            guard let server = distribution.service(running: "server", on: self.machine) else { return nil }
-            return ProxyEnvironment(server.environment)?.hazard(of: server.name, destinations: [self.nodeCIDR])
+        let servers: [SystemdService] = Distribution.allCases.filter(\.hasAgentTunnels).compactMap {
+            $0.service(running: "server", on: self.machine)
         }
+        guard servers.isEmpty else {
+            return servers.compactMap { ProxyEnvironment($0.environment)?.hazard(of: $0.name, destinations: [self.nodeCIDR]) }
+        }
+        let apiserver: RunningProcess? = RunningProcess.all.first { ApiserverFlags($0.command) != nil }
+        let proxy: ProxyEnvironment? = apiserver.flatMap { ProxyEnvironment($0.environment, place: "its environment") }
+        return [proxy?.hazard(ofRunningApiserverFor: self.nodeCIDR)].compactMap(\.self)
     }
 
     /// Only the cluster settings count, because the workers need the ports too.

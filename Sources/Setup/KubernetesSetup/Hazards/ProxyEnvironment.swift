@@ -15,15 +15,43 @@ struct ProxyEnvironment {
         self.exceptions = variables[self.exceptionsName]
     }
 
+    /// - Parameter place: where the variables come from.
+    init?(_ variables: [String: String], place: String) { self.init(variables.mapValues { PlacedValue(value: $0, path: place) }) }
+
+    /// For the shell in which the operator is about to make this machine a Node. kubeadm uses its proxy, and the installer of k3s
+    /// copies it into the agent's unit.
+    func warningForShell(destinations: [CIDR], names: [String]) -> String? {
+        let list = NoProxyList(self.exceptions?.value ?? "")
+        let missing: [String] =
+            self.missing(destinations) + (self.entries.contains("*") ? [] : names.filter { !list.contains(.name($0)) })
+        guard !missing.isEmpty else { return nil }
+        return
+            "This shell has HTTPS_PROXY, so kubeadm or an agent that you install from it would look for the apiserver through the "
+            + "proxy, and not the tunnel. To prevent that, first run export '\(self.exceptionsName)=\((self.entries.map(String.init) + missing).joined(separator: ","))'"
+    }
+
+    /// For an apiserver that no known file starts.
+    func hazard(ofRunningApiserverFor nodeCIDR: CIDR) -> Hazard? {
+        self.assignment(adding: [nodeCIDR]).map {
+            Self.apiserverHazard(nodeCIDR, remedy: "on each controller, restart whatever starts the apiserver with \($0)")
+        }
+    }
+
+    private static func apiserverHazard(_ nodeCIDR: CIDR, remedy: String) -> Hazard {
+        Hazard(
+            subject: "kube-apiserver",
+            message: "has HTTPS_PROXY, and its NO_PROXY lacks \(nodeCIDR), so it sends logs and exec for workers to the proxy",
+            remedy: remedy)
+    }
+
     /// The apiserver dials a kubelet at its InternalIP.
     func hazard(ofApiserverIn manifest: String, nodeCIDR: CIDR) -> Hazard? {
         guard let assignment = self.assignment(adding: [nodeCIDR]) else { return nil }
         let copy = "/etc/kubernetes/kube-apiserver.yaml.new"
         // The copy keeps the manifest's mode. kubectl prints nothing if the variable has this value already.
         let edit = "cp -p \(manifest) \(copy) && kubectl set env --local -o yaml -f \(manifest) '\(assignment)' >\(copy)"
-        return Hazard(
-            subject: "kube-apiserver",
-            message: "has HTTPS_PROXY, and its NO_PROXY lacks \(nodeCIDR), so it sends logs and exec for workers to the proxy",
+        return Self.apiserverHazard(
+            nodeCIDR,
             remedy:
                 "add that range to the NO_PROXY that kubeadm runs with, and on each controller restart the apiserver with it: "
                 + "\(edit) && test -s \(copy) && mv \(copy) \(manifest)")
