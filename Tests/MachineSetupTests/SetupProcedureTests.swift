@@ -1,0 +1,128 @@
+import Provisioning
+import TestKit
+import Testing
+
+@Suite struct SetupProcedureTests {
+    struct Story: Sendable, CustomTestStringConvertible {
+        let testDescription: String
+        /// Nil for a new machine.
+        let earlier: Command?
+        let command: Command
+    }
+
+    static let newWorker = Story(testDescription: "a new worker", earlier: nil, command: .join(token: "one"))
+    static let dialledWorker = Story(
+        testDescription: "a dialled worker", earlier: nil, command: .join(token: "one", dialledAt: 17_100))
+    static let newToken = Story(testDescription: "a new token", earlier: .join(token: "one"), command: .join(token: "two"))
+    static let stories: [Story] = [
+        Story(testDescription: "a first controller", earlier: nil, command: .initialise(port: 17_000)),
+        Story(testDescription: "a controller moves", earlier: .initialise(port: 17_000), command: .initialise(port: 8_443)),
+        Self.newWorker,
+        Self.dialledWorker,
+        Self.newToken,
+        Story(testDescription: "a new proxy", earlier: .join(token: "one"), command: .joinAgain(proxy: "http://192.0.2.2:3128")),
+    ]
+
+    static let mistakes: [Story] = [
+        Story(
+            testDescription: "a taken port", earlier: .initialise(port: 17_000), command: .initialise(port: FakeHost.takenPort)),
+        Story(testDescription: "a dead proxy", earlier: .join(token: "one"), command: .joinAgain(proxy: FakeHost.deadProxy)),
+    ]
+
+    private func onMachine<Result>(of story: Story, _ body: (FakeHost) async throws -> Result) async throws -> Result {
+        try await TemporaryFolder.with { folder in
+            let host = FakeHost(story.command.role, root: folder.path)
+            try await story.earlier?.run(on: host)
+            return try await body(host)
+        }
+    }
+
+    private func steps(of story: Story) async throws -> [String] {
+        try await self.onMachine(of: story) { host in
+            try? await story.command.run(on: host)
+            return host.steps
+        }
+    }
+
+    @Test func theOrderOfANewToken() async throws {
+        #expect(
+            try await self.steps(of: Self.newToken) == [
+                "write /etc/gotunnel/client.joining", "enrol", "first", "create /etc/gotunnel/secrets",
+                "write /etc/gotunnel/secrets/worker-token", "write /etc/gotunnel/client.yaml", "before", "open only []",
+                "write /etc/gotunnel/client.setup", "enable gotunnel-client", "start gotunnel-client",
+                "wait until m1 is connected",
+                "revoke the old token", "remove /etc/gotunnel/client.joining", "after", "try", "last",
+            ])
+    }
+
+    @Test(arguments: stories, [FakeHost.Fault.failure, .interruption, .kill])
+    func whereverItEndsTheMachineIsKeptAndARepetitionFinishes(story: Story, fault: FakeHost.Fault) async throws {
+        for (index, step) in try await self.steps(of: story).enumerated() {
+            try await self.onMachine(of: story) { host in
+                await #expect(throws: (any Error).self, "\(step)") {
+                    try await story.command.run(on: host, fault: (fault, index))
+                }
+                if story.earlier != nil, fault != .kill { #expect(host.isReachable, "\(step)") }
+
+                try await story.command.run(on: host)
+                let files: Installation = try host.files
+                let state: FakeHost.State = host.state.withLock { $0 }
+                #expect(host.isReachable && host.steps.last == "last", "\(step)")
+                #expect(state.running?.configuration == files.configuration && state.running?.secret == files.secret, "\(step)")
+                #expect(files.pendingJoin == nil && state.validTokens.isSubset(of: [files.secret ?? ""]), "\(step)")
+            }
+        }
+    }
+
+    @Test(arguments: mistakes)
+    func aMistakeIsUndoneAndCtrlCStrandsNothing(story: Story) async throws {
+        let count: Int = try await self.steps(of: story).count
+        for index in 0...count {
+            try await self.onMachine(of: story) { host in
+                let before: Installation = try host.files
+                await #expect(throws: (any Error).self) { try await story.command.run(on: host, fault: (.interruption, index)) }
+                #expect(host.isReachable, "after \(host.steps)")
+                #expect(try host.files.configuration == before.configuration && host.files.record == before.record)
+            }
+        }
+    }
+
+    @Test func aWaitThatTimesOutShowsTheDaemonsOwnError() async throws {
+        let story: Story = Self.newWorker
+        try await self.onMachine(of: story) { host in
+            host.state.withLock { $0.exitsAfterStart = true }
+            let error = await #expect(throws: SetupError.self) { try await story.command.run(on: host) }
+            #expect(error?.description.contains("gotunnel-client has ended (all servers refused it)") == true)
+        }
+    }
+
+    @Test func afterAFailedTrialNothingDependsOnTheDaemonButTheWayInIsOpened() async throws {
+        try await self.onMachine(of: Self.newWorker) { host in
+            host.state.withLock { $0.failsTrial = true }
+            let error = await #expect(throws: SetupError.self) { try await Self.newWorker.command.run(on: host) }
+            #expect(host.steps.suffix(2) == ["try", "rescue"])
+            #expect(error?.kind == .unavailable && error?.description.hasSuffix("go back with gotunnelctl leave") == true)
+        }
+    }
+
+    @Test func aDeclinedQuestionDoesNotUseUpTheInvitationButADeclinedOfferGoesOn() async throws {
+        try await self.onMachine(of: Self.dialledWorker) { host in
+            let asking = Command.join(token: "one", dialledAt: 17_100, checks: [.confirm(question: "Go on?", details: "")])
+            await #expect(throws: SetupError.cancelled) { try await asking.run(on: host) }
+            #expect(host.steps == ["Go on?"])
+            let change = Step.task("change") { throw SetupError(.unavailable, "it ran") }
+            try await Command.join(
+                token: "one", checks: [.offer(change, question: "Change?", details: "", otherwise: "declined")]
+            ).run(on: host)
+        }
+    }
+
+    @Test func aRefusedJoinClosesThePortThatWasOpenedForIt() async throws {
+        let story: Story = Self.dialledWorker
+        let index: Int = try #require(try await self.steps(of: story).firstIndex(of: "enrol"))
+        try await self.onMachine(of: story) { host in
+            await #expect(throws: SetupError.self) { try await story.command.run(on: host, fault: (.failure, index)) }
+            #expect(host.steps.first == "open only [17100]" && host.state.withLock { $0.openPorts.isEmpty })
+        }
+    }
+}
