@@ -18,7 +18,7 @@ REQUIRED = {
     "counter": "nft_counter (CONFIG_NFT_COUNTER)", "chain": "nft_chain_nat (CONFIG_NFT_NAT)", "nat": "nft_nat (CONFIG_NFT_NAT)",
     "masq": "nft_masq (CONFIG_NFT_MASQ)", "reject": "nft_reject_inet (CONFIG_NFT_REJECT_INET)",
 }
-# Under --root a lack is only a warning, so the command gets the real root. It cannot write there, and a world's /run has no systemd.
+# Under --root a lack is only a warning, so the command gets the real root, read-only. A world's /run has no systemd.
 READ_ONLY = ["unshare", "--mount", "sh", "-ec", 'for top in /etc /var; do mount --bind -o ro $top $top; done; exec "$@"', "sh"]
 
 
