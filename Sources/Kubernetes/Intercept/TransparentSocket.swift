@@ -1,3 +1,4 @@
+import Addresses
 import Glibc
 import NIOCore
 import Netlink
@@ -27,9 +28,8 @@ package enum TransparentSocket {
         return descriptor
     }
 
-    /// Whether this machine has IPv6 on its loopback interface.
+    /// Whether IPv6 can be intercepted here: the loopback interface has it, and the kernel has its policy routing.
     package static var hasIPv6: Bool {
-        // If the addresses cannot be listed, only IPv4 is used.
-        ((try? System.enumerateDevices()) ?? []).contains { $0.address?.ipAddress == "::1" }
+        IPAddress.ofThisMachine.contains { $0.isIPv6 && $0.isLoopback } && !KernelFeature.ipv6PolicyRouting.isMissing
     }
 }

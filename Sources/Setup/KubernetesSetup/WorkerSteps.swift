@@ -1,9 +1,12 @@
+import Addresses
 import AdminClient
 import AdminModel
 import Glibc
 import Identity
+import Netlink
 import Provisioning
 import Settings
+import Support
 
 /// The Kubernetes part of setting up and removing a worker. Planning only reads.
 package enum WorkerSteps {
@@ -34,7 +37,8 @@ package enum WorkerSteps {
             before = [.file(machine.path(self.dropInPath(machine)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
-        guard intercepts else { return ExtraSteps(before: before) }
+        // The kernel's review has warned of such a lack, or refused the setup.
+        guard intercepts, KernelFeature.missing(among: KernelFeature.diversion).isEmpty else { return ExtraSteps(before: before) }
         // The name comes from the network and goes into a system file.
         let unresolved = apiserverHost.flatMap { HostName.isValid($0) && !self.resolves($0) ? $0 : nil }
         if let unresolved {
@@ -44,6 +48,20 @@ package enum WorkerSteps {
             await self.interceptionObstacle(machine)
         }
         return ExtraSteps(before: before, after: [wait])
+    }
+
+    /// Returns what `NO_PROXY` needs, if this environment has a proxy and the machine is yet to become a Node.
+    package static func proxyWarning(in environment: [String: String], on machine: Machine) async -> String? {
+        // The daemon has just passed its trial. If it no longer answers, only this advice is lost.
+        guard !machine.isKubernetesNode, let proxy = ProxyEnvironment(environment, place: "this shell"),
+            let rows = try? await AdminClient(socket: machine.adminSocket(of: .client)).routes()
+        else { return nil }
+        let hosts: [Host] = rows.filter { $0.kind == .intercept }.compactMap { HostPort($0.destination)?.host }
+            .withoutDuplicates()
+        let addresses: [CIDR] = hosts.compactMap { if case .address(let address) = $0 { CIDR(address) } else { nil } }
+        return proxy.warningForShell(
+            destinations: [NodeRoutes(rows).ownRange].compactMap(\.self) + addresses,
+            names: hosts.compactMap { if case .name(let name) = $0 { name } else { nil } })
     }
 
     /// Empty on a machine without Kubernetes.
@@ -74,9 +92,12 @@ package enum WorkerSteps {
 
     private static func interceptionObstacle(_ machine: Machine) async -> String? {
         do {
-            let routes = try await AdminClient(socket: machine.adminSocket(of: .client)).routes()
-            return routes.contains { $0.kind == .intercept && $0.state == .ok }
-                ? nil : "no server has sent the apiserver's addresses"
+            let admin = AdminClient(socket: machine.adminSocket(of: .client))
+            let routes: [RouteRow] = try await admin.routes().filter { $0.kind == .intercept }
+            guard !routes.contains(where: { $0.state == .ok }) else { return nil }
+            let problems: [String] = if case .client(let status) = try await admin.status() { status.problems ?? [] } else { [] }
+            let own: [String] = problems + routes.compactMap { row in row.reason.map { "\(row.destination): \($0)" } }
+            return own.isEmpty ? "no server has sent the apiserver's addresses" : PrintableText.list(own, limit: 2)
         } catch {
             return "\(error)"
         }

@@ -4,7 +4,6 @@ import ClusterRecords
 import Enrolment
 import Glibc
 import Identity
-import KubernetesSetup
 import Provisioning
 import Settings
 import Support
@@ -35,7 +34,8 @@ struct Join: MachineCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Keep trying for this long, such as 10m, while no controller answers or an ephemeral worker has the name.",
+            "Keep trying for this long, such as 10m, while no controller answers, an ephemeral worker has the name, "
+                + "or the trial fails.",
             valueName: "duration"))
     var wait: String?
 
@@ -46,14 +46,21 @@ struct Join: MachineCommand {
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
+        _ = try patience
         if string == nil, !networks.isEmpty, try await repeatEarlierJoin() { return }
-        guard let timeout = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
-            throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
-        }
         if let failure = Self.failure(ofInvitationIn: ["join", string ?? ""]) { throw failure }
         let input: [UInt8] = readInput()
         if input.allSatisfy({ " \t\r\n".utf8.contains($0) }), try await repeatEarlierJoin() { return }
-        try await join(with: Self.parse(input), timeout: timeout)
+        try await join(with: Self.parse(input))
+    }
+
+    private var patience: Duration {
+        get throws {
+            guard let time = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
+                throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
+            }
+            return time
+        }
     }
 
     /// Returns advice if the shell has split an invitation. It repeats no argument, because each may be a part of the secret.
@@ -67,7 +74,7 @@ struct Join: MachineCommand {
                 + "run gotunnelctl join alone and paste it", exitCode: 64)
     }
 
-    private func join(with invitation: Invitation, timeout: Duration) async throws {
+    private func join(with invitation: Invitation) async throws {
         let existing: Installation = try await options.inspect(role(for: invitation))
         var request: JoinRequest = try JoinRequest(
             existing, name: name, invited: invitation.terms.names,
@@ -81,7 +88,6 @@ struct Join: MachineCommand {
                     + "for a worker, get one with gotunnelctl invite \(request.name)")
         }
         let setup: JoinSetup = try self.setup(of: existing)
-        defer { setup.report.showHeldSteps() }
         if let (record, secret) = request.completed {
             try await setup.repeat(record, secret: secret, listen: request.listen)
             return
@@ -92,33 +98,7 @@ struct Join: MachineCommand {
         {
             try own.expectOwnPeerAddress(inviter: inviter)
         }
-        let deadline: ContinuousClock.Instant = .now + timeout
-        let isDryRun: Bool = options.report.dryRun
-        if let listen = request.listen, let dial = invitation.place.dial { try await setup.openFirewall(listen, dialledAt: dial) }
-        let joined: Joined
-        var kubernetes: ExtraSteps
-        do {
-            // Checks and questions come before the invitation is used up, so they have to assume an answer.
-            let mode: KubernetesMode = try await setup.modes.resolve(
-                for: existing, invitation: existing.nodeOwner == nil ? invitation : nil)
-            let assumed: SetupRecord = request.assumedRecord(invitation, mode: mode)
-            kubernetes = try await setup.kubernetesSteps(assumed, kubeconfig: .expected)
-            joined = try await request.send(
-                invitation, assuming: assumed, after: kubernetes.first, isDryRun: isDryRun, deadline: deadline,
-                console: setup.report, by: setup.sender(of: request, invitation))
-            if !isDryRun {
-                let kubeconfig: ControllerSteps.JoinKubeconfig =
-                    if let text = joined.kubeconfig { .received(text) } else { .absent }
-                kubernetes = try await setup.kubernetesSteps(joined.record, kubeconfig: kubeconfig)
-            }
-            // The first steps have already run, before the invitation was sent.
-            if assumed.kubernetes { kubernetes.first = [] }
-        } catch {
-            setup.report.eraseAnnouncement()
-            if request.listen != nil { await setup.restoreFirewall() }
-            throw try await setup.explained(error, of: request, invitation)
-        }
-        try await setup.install(joined, with: kubernetes)
+        try await setup.join(by: request, invitation)
     }
 
     private func role(for invitation: Invitation) throws -> Role {
@@ -167,7 +147,8 @@ struct Join: MachineCommand {
         JoinSetup(
             existing: existing, role: existing.role == .server ? .controller(try addresses.addresses(for: existing)) : .worker,
             modes: try networks.request(), startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
-            exposures: try exposures.requests(for: existing), report: SetupReport(options, putsResultFirst: true))
+            exposures: try exposures.requests(for: existing),
+            report: SetupReport(options, putsResultFirst: true, waitingFor: try patience))
     }
 
     private func readInput() -> [UInt8] {

@@ -6,6 +6,7 @@ import ClusterRecords
 import Daemon
 import Enrolment
 import Identity
+import MachineSetup
 import Provisioning
 import Settings
 import TunnelTransport
@@ -61,9 +62,11 @@ struct Readdress: MachineCommand {
         let report = SetupReport(options)
         let plan: SetupPlan =
             server.isEmpty ? try await controller(existing, record, secret, report) : try await worker(existing, record, secret)
-        let state: String = try await report.setUp(
-            plan, with: ExtraSteps(), over: existing, startCommand: existing.startCommand(), trying: .links)
-        try report.finish([state])
+        let state: String = try await report.reach(
+            .planned(SetupChange(plan)), over: existing, startCommand: existing.startCommand(), trying: .links
+        ).state
+        let scope: AddressScope? = try plan.record.controller.flatMap { AddressScope(try ControllerAddresses($0).advertise) }
+        try report.finish([state, scope?.notice].compactMap(\.self))
     }
 
     private func readdressDialledWorker() async throws {

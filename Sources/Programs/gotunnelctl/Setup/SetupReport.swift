@@ -38,6 +38,8 @@ final class SetupReport: SetupConsole {
 
     var summary: Summary
     let options: SetupOptions
+    /// Waits and trials go on at least until then.
+    let deadline: ContinuousClock.Instant
     /// Whether the cursor is at the end of a line that announces a step.
     private var isAnnouncing = false
     private var shownWarnings: Set<String> = []
@@ -45,8 +47,9 @@ final class SetupReport: SetupConsole {
     private let holdsSteps: Bool
     private var heldSteps: [(line: String, isSkipped: Bool)] = []
 
-    init(_ options: SetupOptions, putsResultFirst: Bool = false) {
+    init(_ options: SetupOptions, putsResultFirst: Bool = false, waitingFor time: Duration = .zero) {
         self.options = options
+        deadline = .now + time
         holdsSteps = putsResultFirst && Console.isTerminal && !options.report.dryRun
         summary = Summary(dryRun: options.report.dryRun)
     }
@@ -59,7 +62,7 @@ final class SetupReport: SetupConsole {
 
     /// Notes the addresses that may be mistyped.
     func warn(about addresses: ControllerAddresses) {
-        let doubts = addresses.doubts(local: IPAddress.ofThisMachine) {
+        let doubts = addresses.doubts(local: Set(IPAddress.ofThisMachine)) {
             (try? SocketAddress.makeAddressResolvingHost($0, port: 1)) != nil
         }
         warn(doubts)
@@ -116,6 +119,7 @@ final class SetupReport: SetupConsole {
 
     func showRemainingWarnings() {
         guard !options.report.json else { return }
+        eraseAnnouncement()
         for warning in summary.warnings ?? [] where shownWarnings.insert(warning).inserted {
             Console.write("\nWARNING: \(warning)\n")
         }
@@ -123,6 +127,7 @@ final class SetupReport: SetupConsole {
 
     func begin(_ step: String) {
         guard !options.report.json, let width = Console.width else { return }
+        eraseAnnouncement()
         Console.write(String(Self.line("...", step).prefix(width - 1)))
         isAnnouncing = true
     }
@@ -130,11 +135,12 @@ final class SetupReport: SetupConsole {
     func report(_ step: String, _ outcome: Outcome) {
         let (result, reason): (String, String?) =
             switch outcome {
-            case .done, .verified: ("done", nil)
+            case .done, .verified, .warned: ("done", nil)
             case .unchanged: ("unchanged", nil)
             case .planned: ("planned", nil)
             case .skipped(let reason): ("skipped", reason)
             }
+        if case .warned(let warning) = outcome { warn([warning]) }
         if outcome == .done { summary.changed = true }
         summary.steps.append(Summary.Step(step: step, result: result, reason: reason))
         eraseAnnouncement()
@@ -156,13 +162,6 @@ final class SetupReport: SetupConsole {
 
     private static func line(_ result: String, _ step: String) -> String {
         result + String(repeating: " ", count: 11 - result.count) + step
-    }
-}
-
-extension IPAddress {
-    /// Empty where a sandbox forbids the question.
-    static var ofThisMachine: Set<IPAddress> {
-        Set(((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } })
     }
 }
 

@@ -41,20 +41,28 @@ package struct NodeNetworkSteps: Sendable {
     private let existing: Installation
     /// Nil on a controller and on an ordinary Node, which keep their addresses.
     private let kubelet: KubeletAddress?
-    private let earlierKubelet: RunningKubelet?
     /// Only an ordinary Node has one.
     private let nodeIP: IPAddress?
     private let name: String
+    private let deadline: ContinuousClock.Instant
+    private let hasNode: @Sendable () async -> Bool
 
     private var machine: Machine { self.existing.machine }
 
-    /// - Parameter record: the one that is being set up; by default the existing one.
-    package init(_ existing: Installation, record: SetupRecord? = nil) {
+    /// - Parameters:
+    ///   - record: the one that is being set up; by default the existing one.
+    ///   - deadline: the wait for the node address goes on at least until then.
+    ///   - hasNode: asks whether the cluster has a Node of this worker's name.
+    package init(
+        _ existing: Installation, record: SetupRecord? = nil, deadline: ContinuousClock.Instant = .now,
+        hasNode: @escaping @Sendable () async -> Bool = { false }
+    ) {
+        self.deadline = deadline
+        self.hasNode = hasNode
         self.nodeIP = (record ?? existing.record)?.nodeIP.flatMap { IPAddress($0) }
         self.name = (record ?? existing.record)?.name ?? existing.machine.hostName
         self.existing = existing
         self.kubelet = existing.role == .client && self.nodeIP == nil ? KubeletAddress(machine: existing.machine) : nil
-        self.earlierKubelet = self.kubelet?.running
     }
 
     /// Switched off, the daemon keeps its capabilities for one more start, in which it removes the device.
@@ -76,10 +84,7 @@ package struct NodeNetworkSteps: Sendable {
             _ = try await self.address()
             return .verified
         }
-        // Files under another root may be meant for another machine.
-        let lacksTUN = self.machine.root.isEmpty && !self.machine.hasFile(TUN.path)
         return ExtraSteps(
-            first: lacksTUN ? [.task("load the kernel module tun", self.provideTUN)] : [],
             before: Self.privileges.grant(to: self.existing.role, on: self.machine),
             after: [wait], last: try self.addressSteps(),
             warnings: self.kubelet?.warnings ?? [])
@@ -125,7 +130,14 @@ package struct NodeNetworkSteps: Sendable {
         guard let status = try await self.clientStatus(), let distribution = self.distribution(status),
             let agent = Agent(distribution, on: self.machine)
         else { return .unchanged }
-        return try await agent.setUp(address: self.address(), worker: status.name)
+        let address: NodeIP = try await self.address()
+        // Before the first join, a Node of the worker's name is not this agent's.
+        let hasJoined: Bool = self.existing.record?.name == status.name
+        let outcome: Outcome = try await agent.setUp(address: address, worker: status.name) { [hasNode] in
+            hasJoined ? await hasNode() : false
+        }
+        let hasNewHook: Bool = try await agent.keepForReinstallation(address: address)
+        return hasNewHook && outcome == .unchanged ? .done : outcome
     }
 
     private func clientStatus() async throws -> ClientStatus? {
@@ -205,7 +217,7 @@ package struct NodeNetworkSteps: Sendable {
             report.paragraphs = [isDone ? "Its node address is \(address)." : advice]
         } else if kubelet.file == nil {
             report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: routes.apiserver)]
-        } else if self.machine.isKubernetesNode, let earlierKubelet, !earlierKubelet.uses(address) {
+        } else if self.machine.isKubernetesNode, let earlierKubelet = self.existing.kubelet, !earlierKubelet.uses(address) {
             report.paragraphs = [
                 "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
                     + "  kubectl delete pods -A --field-selector spec.nodeName=\(name),spec.hostNetwork=true"
@@ -217,35 +229,30 @@ package struct NodeNetworkSteps: Sendable {
         return report
     }
 
-    private func provideTUN() async throws -> Outcome {
-        // The device file shows whether it has worked.
-        _ = try? await Subprocess.run(["modprobe", "tun"])
-        guard !self.machine.hasFile(TUN.path) else { return .done }
-        throw SetupError(
-            .unavailable,
-            "the node network needs \(TUN.path), which is missing; install the kernel module tun, or give this container the device"
-        )
-    }
-
     private func routes() async throws -> NodeRoutes {
         NodeRoutes(try await AdminClient(socket: self.machine.adminSocket(of: self.existing.role)).routes())
     }
 
     private func address() async throws -> NodeIP {
         let start = ContinuousClock.now
+        let timeout: Duration = Self.addressTimeout.extended(until: self.deadline)
         while true {
             let state: NodeRoutes.State
-            do { state = try await self.routes().state } catch { state = .waiting("\(error)") }
+            var remedy = "see gotunnelctl doctor"
+            do {
+                state = try await self.routes().state
+                if self.kubelet != nil { remedy = "check that the controllers have --node-network" }
+            } catch {
+                state = .waiting("\(error)")
+            }
             switch state {
             case .up(let address): return address
             case .refused(let reason) where .now > start + Self.refusalTimeout:
                 throw SetupError(.configuration, "\(PrintableText.clean(reason, limit: 600)); then repeat this command")
-            case .waiting(let reason) where .now > start + Self.addressTimeout:
-                let remedy = self.kubelet == nil ? "see gotunnelctl doctor" : "check that the controllers have --node-network"
+            case .waiting(let reason) where .now > start + timeout:
                 throw SetupError(
-                    .temporary,
-                    "no node address after \(DurationText.format(Self.addressTimeout)): \(PrintableText.clean(reason, limit: 600)); "
-                        + "\(remedy), then repeat this command")
+                    after: timeout, waitingUntil: "this machine has its node address",
+                    obstacle: PrintableText.clean(reason, limit: 600), remedy: remedy)
             default: try await Task.sleep(for: .milliseconds(200))
             }
         }

@@ -21,15 +21,12 @@ extension JoinRequest {
     }
 
     /// - Parameters:
-    ///   - checks: what can still stop the join before the invitation is used up.
     ///   - deadline: until when a request that no server answers is repeated.
-    ///   - sender: not evaluated in a dry run, or if a check fails.
+    ///   - sender: not evaluated in a dry run.
     package func send(
-        _ invitation: Invitation, assuming assumed: SetupRecord, after checks: [Step], isDryRun: Bool,
+        _ invitation: Invitation, assuming assumed: SetupRecord, isDryRun: Bool,
         deadline: ContinuousClock.Instant, console: any SetupConsole, by sender: @autoclosure () throws -> Sender
     ) async throws -> Joined {
-        var executor = Executor(machine: existing.machine, isDryRun: isDryRun, console: console)
-        try await executor.run(checks)
         guard !isDryRun else {
             console.report(summary, .planned)
             return Joined(existing, assumed, secret: existing.role == .client ? token : existing.secret ?? "")
@@ -91,10 +88,7 @@ extension JoinRequest {
         try await executor.run(steps)
         console.begin(summary)
         do {
-            let nodeIP: IPAddress? = renewed?.nodeIP.flatMap { IPAddress($0) }
-            let reply = try await Self.retrying(until: deadline) {
-                try await sender(credential, Applicant(nodeIP: nodeIP, waits: $0))
-            }
+            let reply = try await Self.retrying(until: deadline) { try await sender(credential, applicant(waits: $0)) }
             guard (reply.answer.controller == nil) == (existing.role == .client) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }
@@ -104,6 +98,13 @@ extension JoinRequest {
             try executor.rollBack()
             throw error
         }
+    }
+
+    private func applicant(waits: Bool) -> Applicant {
+        var applicant = Applicant(nodeIP: renewed?.nodeIP.flatMap { IPAddress($0) }, waits: waits)
+        let isOnlyANode: Bool = existing.role == .client && existing.nodeOwner == nil && !existing.hasController
+        if isOnlyANode { applicant.addresses = IPAddress.ofThisMachine.filter(\.isRoutable) }
+        return applicant
     }
 
     private static func retrying<Reply>(
