@@ -112,6 +112,14 @@ import Testing
         #expect(self.machine.list.exemptions.dropFirst() == [.init(target: .nodePort(8_443), senders: .machineAndContainers)])
     }
 
+    @Test(arguments: [HostFacts.DefaultRoute.present, .missing])
+    mutating func aLinkIsKeptOutOfTheDeviceEvenAsTheRouteOfLastResortGoes(defaultRoute: HostFacts.DefaultRoute) {
+        self.machine.assignment.hosts = [ip("203.0.113.11")]
+        self.machine.defaultRoute = defaultRoute
+        let output = self.machine.state.ruleset.chains.first { $0.name == "default_output" }
+        #expect(output?.rules.first?.last == .goto("no_route"))
+    }
+
     @Test mutating func thePodsQueriesEnterOnlyIfANodeAdmitsDNS() {
         #expect(self.machine.list.exemptions == [.init(target: .dns, senders: .all)])
         var listening = self.machine
