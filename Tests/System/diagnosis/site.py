@@ -54,7 +54,10 @@ class Site:
             flannel.start(member, [other for other in members if other != member])
             with network_namespace(name):
                 distribution.start_kubelet(self.world.directory)
-            if name not in INTERNAL:
+            if name in INTERNAL:
+                run(name, "nft table ip public { chain in { type filter hook input priority 0 ; "
+                          f"iifname eth0 udp dport {OVERLAY_PORT} drop ; }} ; }}")
+            else:
                 self.world.put_node(name, member.local)
             endpoints += [{"addresses": [f"{member.pods}.{n}"], "nodeName": name, "conditions": {"ready": True}} for n in (2, 3)]
         self.world.put(kubeapi.SLICES, kubeapi.endpoint_slice("web", ["10.244.0.0"], WEB) | {"endpoints": endpoints})
