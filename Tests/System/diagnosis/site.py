@@ -23,6 +23,8 @@ class Site:
         self.world = world
         world.api_host = "0.0.0.0"
         lay_out(world, *INTERNAL)
+        # The office comes with a pod on w1, in another range.
+        run("w1", "ip link delete cni0")
         world.site("router2", "198.51.100.12", w2="192.168.2.11")
         set_up(world, *INTERNAL)
         world.join("w2")

@@ -51,6 +51,7 @@ class Cluster:
         for name in WORKERS:
             wait_for(f"{name} has its address", world[name].node_address)
             self._register(name)
+        self.network.w1.wait_until_its_pods_are_known()
         for name in self.nodes:
             flannel.start(self._member(name), [self._member(other) for other in self.nodes if other != name])
 

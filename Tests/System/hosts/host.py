@@ -170,6 +170,12 @@ class Host:
                           self.vpn.machine[4]: self.parts.vpn is VPN.SPLIT}
         return without_router.get(neighbour.door, False)
 
+    def wait_until_its_pods_are_known(self):
+        """An unknown CNI shows only by the Node's podCIDR. Until then its pods are neighbours, and their flows keep that way."""
+        pods = {"name": self.parts.cni.value, "role": "pods"}.items()
+        commands.wait_for(f"{self.name} knows its pods", lambda: any(
+            pods <= interface.items() for interface in self.world[self.name].status()["process"].get("interfaces", [])))
+
     def unplug(self):
         self.world.ip(self.name, *(f"link delete {device}" for device in self._lines))
 

@@ -99,6 +99,8 @@ class Site:
         self._join()
         self.wait_until_linked()
         self._register(self.w1, kubeapi.node, {version: world.node("w1", version) for version in self.families})
+        for host in self.hosts:
+            host.wait_until_its_pods_are_known()
 
     def _lan_hosts(self):
         """One host that only c1 reaches, and what the worker has itself, at the ports at which it is probed."""
