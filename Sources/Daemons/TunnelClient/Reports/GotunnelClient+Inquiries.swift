@@ -29,7 +29,7 @@ extension GotunnelClient {
         }
     }
 
-    /// It dials only what it would dial anyway, so a server cannot have its network scanned. A probe begins no session.
+    /// A worker dials only what it would anyway, so a server cannot have its network scanned. A probe begins no session.
     private func tryAddresses(of server: String) async -> [InquiryAnswer.Dial] {
         let settings = self.settings.withLock { $0 }
         // `onLoop` fails only after the event loop has ended.

@@ -33,7 +33,7 @@ struct NeighbourDialer: Sendable {
         } while await Task.pause(for: Self.interval)
     }
 
-    /// Those that run a server come first.
+    /// The controllers that run a server come first.
     private var controllers: [IPAddress] {
         let controlPlane: [IPAddress] = self.watcher.withView {
             $0.nodes.objects.values.filter(\.isControlPlane).compactMap(\.internalIPv4)

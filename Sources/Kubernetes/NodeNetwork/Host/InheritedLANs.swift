@@ -4,7 +4,7 @@ import Settings
 
 /// The migration from before version 0.8.0, when a client let the machines on most of its interfaces into the cluster.
 ///
-/// Those interfaces get the role `lan` once, so that the upgrade cuts nothing off. No interface that was closed is opened.
+/// The open interfaces get the role `lan` once, so that the upgrade cuts nothing off. No interface that was closed is opened.
 enum InheritedLANs {
     /// Blocks.
     static func find(_ input: NodeInput, _ facts: [HostFacts]) -> [String] {

@@ -37,7 +37,7 @@ struct RangeSet: Sendable {
 }
 
 extension CIDR {
-    /// Those of RFC 1918, and IPv6's unique local addresses.
+    /// The ranges of RFC 1918, and IPv6's unique local addresses.
     static let privateRanges: [CIDR] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"].compactMap { CIDR($0) }
 
     /// IPv4 comes before IPv6, and a range before those within it.

@@ -57,7 +57,7 @@ extension NodePlan {
         return self.distant(among: controllers).filter { $0.isPrivate && !self.localAddresses.contains($0) }
     }
 
-    /// Those to which no specific route leads within a private network, and that have not answered over the default route.
+    /// The controllers that no specific private route leads to, and that have not answered over the default route.
     private func distant(among controllers: [IPAddress]) -> [IPAddress] {
         let near = RangeSet(ClearPath.of(self.facts.specificRoutes, to: self.privateParts).flatMap(\.destinations))
         let answered: [IPAddress] = self.input.learned.neighbours + self.input.assignment.inIPv6(self.input.learned.neighbours)

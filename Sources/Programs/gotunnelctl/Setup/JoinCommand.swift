@@ -46,7 +46,7 @@ struct Join: MachineCommand {
     @OptionGroup var options: SetupOptions
 
     func run() async throws {
-        _ = try patience
+        _ = try waitLimit
         if string == nil, !networks.isEmpty, try await repeatEarlierJoin() { return }
         if let failure = Self.failure(ofInvitationIn: ["join", string ?? ""]) { throw failure }
         let input: [UInt8] = readInput()
@@ -54,7 +54,7 @@ struct Join: MachineCommand {
         try await join(with: Self.parse(input))
     }
 
-    private var patience: Duration {
+    private var waitLimit: Duration {
         get throws {
             guard let time = wait == nil ? .zero : wait.flatMap({ DurationText.parse($0) }) else {
                 throw SetupError(.usage, "--wait takes a duration with a unit, such as 90s or 10m")
@@ -148,7 +148,7 @@ struct Join: MachineCommand {
             existing: existing, role: existing.role == .server ? .controller(try addresses.addresses(for: existing)) : .worker,
             modes: try networks.request(), startCommand: try existing.startCommand(), proxy: try proxy.settings(for: existing),
             exposures: try exposures.requests(for: existing),
-            report: SetupReport(options, putsResultFirst: true, waitingFor: try patience))
+            report: SetupReport(options, putsResultFirst: true, waitingFor: try waitLimit))
     }
 
     private func readInput() -> [UInt8] {
