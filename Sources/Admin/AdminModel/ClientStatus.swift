@@ -36,10 +36,12 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var nodeAddress: String?
     /// The kernel modules for lack of which it carries the node network without interception; left out otherwise.
     package var kernelLacks: [String]?
+    /// Nil from a daemon before version 0.8.0.
+    package var redundancy: RedundancyStatus?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
-        case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress, kernelLacks
+        case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress, kernelLacks, redundancy
     }
 
     package init(
@@ -183,6 +185,14 @@ package enum DaemonStatus: Codable, Sendable, Equatable {
         switch self {
         case .server(let status): status.process
         case .client(let status): status.process
+        }
+    }
+
+    /// The absolute path of the daemon's configuration file; nil from an older one.
+    package var config: String? {
+        switch self {
+        case .server(let status): status.config
+        case .client(let status): status.config
         }
     }
 

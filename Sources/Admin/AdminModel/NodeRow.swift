@@ -39,6 +39,8 @@ package struct NodeRow: Codable, Sendable, Equatable {
     package var rttSeconds: Double?
     /// The controllers to which a worker is linked.
     package var controllers: [String]?
+    /// Those of them whose link another controller forwards; left out if there are none.
+    package var forwarded: [String]?
     /// Only a worker has it.
     package var lastSeen: Timestamp?
     /// The worst comes first.
@@ -47,7 +49,8 @@ package struct NodeRow: Codable, Sendable, Equatable {
     package var hasBrokenRoute: Bool = false
 
     private enum CodingKeys: String, CodingKey {
-        case name, role, state, vote, nodeAddress, path, version, build, addr, rttSeconds, controllers, lastSeen, findings
+        case name, role, state, vote, nodeAddress, path, version, build, addr, rttSeconds, controllers, forwarded, lastSeen
+        case findings
     }
 
     package init(name: String, role: Role, state: State) {

@@ -75,22 +75,3 @@ extension [PathRow] {
         self.sorted { ($0.limitedBy == nil ? 1 : 0, $0.from, $0.to) < ($1.limitedBy == nil ? 1 : 0, $1.from, $1.to) }
     }
 }
-
-/// Something that a daemon has found wrong with itself.
-package struct ReportedFinding: Codable, Sendable, Equatable {
-    /// The subject of a server's finding that there are too many elections.
-    package static let leadership = "leadership"
-
-    /// Left out if it is about the daemon as a whole.
-    package var subject: String?
-    package var message: String
-
-    private enum CodingKeys: String, CodingKey { case subject, message }
-
-    package init(subject: String?, message: String) {
-        self.subject = subject
-        self.message = message
-    }
-
-    package var text: String { self.subject.map { "\($0): \(self.message)" } ?? self.message }
-}

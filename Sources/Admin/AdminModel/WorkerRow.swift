@@ -23,9 +23,11 @@ package struct WorkerRow: Codable, Sendable, Equatable {
         /// Left out if that server has not reported them.
         package var streams: Int?
         package var rttSeconds: Double?
+        /// True if another server forwards the link; left out otherwise.
+        package var forwarded: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case server, linked, streams, rttSeconds
+            case server, linked, streams, rttSeconds, forwarded
         }
 
         package init(server: String, linked: Bool, streams: Int? = nil, rttSeconds: Double? = nil) {

@@ -9,13 +9,15 @@ package struct WorkerLink: Equatable, Sendable {
         package var fromWorker: PathMeasurement?
         /// The worker's own.
         package var report = DaemonReport()
+        /// Another server forwards the link. New in version 0.8.0.
+        package var isForwarded = false
 
         package init() {}
 
-        package var isEmpty: Bool { self.toWorker == nil && self.fromWorker == nil && self.report.isEmpty }
+        package var isEmpty: Bool { self == Details() }
 
         fileprivate func write(into buffer: inout ByteBuffer) {
-            buffer.writeInteger(UInt8(flags: self.toWorker != nil, self.fromWorker != nil))
+            buffer.writeInteger(UInt8(flags: self.toWorker != nil, self.fromWorker != nil, self.isForwarded))
             self.toWorker?.write(into: &buffer)
             self.fromWorker?.write(into: &buffer)
             self.report.write(into: &buffer)
@@ -26,6 +28,7 @@ package struct WorkerLink: Equatable, Sendable {
             self.toWorker = flags & 1 == 0 ? nil : try PathMeasurement(reading: &buffer)
             self.fromWorker = flags & 2 == 0 ? nil : try PathMeasurement(reading: &buffer)
             self.report = try DaemonReport(reading: &buffer)
+            self.isForwarded = flags & 4 != 0
         }
     }
 
@@ -87,6 +90,8 @@ package struct FleetReport: Equatable, Sendable {
     package var own = DaemonReport()
     /// The ephemeral workers that the sender has turned away since its last report. New in version 0.6.0.
     package var turnedAway: [String] = []
+    /// The sender's clock, in milliseconds since 1970. New in version 0.8.0.
+    package var time: Int64?
 
     package init(sequence: UInt64, wantsAll: Bool = false, items: [Item] = []) {
         self.sequence = sequence
@@ -107,16 +112,18 @@ package struct FleetReport: Equatable, Sendable {
         let details: [(Int, WorkerLink.Details)] = self.items.enumerated().compactMap { index, item in
             item.details.map { (index, $0) }
         }
-        guard !self.own.isEmpty || !details.isEmpty || !self.turnedAway.isEmpty else { return buffer }
+        let hasLaterFields: Bool = !self.turnedAway.isEmpty || self.time != nil
+        guard !self.own.isEmpty || !details.isEmpty || hasLaterFields else { return buffer }
         self.own.write(into: &buffer)
         buffer.writeInteger(UInt32(details.count))
         for (index, entry) in details {
             buffer.writeInteger(UInt32(index))
             entry.write(into: &buffer)
         }
-        guard !self.turnedAway.isEmpty else { return buffer }
+        guard hasLaterFields else { return buffer }
         buffer.writeInteger(UInt32(self.turnedAway.count))
         for name in self.turnedAway { buffer.writeWireName(name) }
+        if let time { buffer.writeInteger(time) }
         return buffer
     }
 }
@@ -152,5 +159,7 @@ extension FleetReport {
         for _ in 0..<(try buffer.readWire(UInt32.self, "count of refusals")) {
             self.turnedAway.append(try buffer.readWireName("worker"))
         }
+        guard buffer.readableBytes > 0 else { return }
+        self.time = try buffer.readWireTime()
     }
 }

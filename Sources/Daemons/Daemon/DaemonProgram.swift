@@ -150,7 +150,12 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             let group = self.group(daemon, admin, supervisor, logger)
             upgrades.serve(daemon, admin: sockets) { await group.triggerGracefulShutdown() }
             if setup.environment[UpgradeCoordinator.endingVariable] != nil { await group.triggerGracefulShutdown() }
+            // Not a service of the group, which would wait for it at a shutdown: it may be stuck on the disk or in a lookup.
+            let watch = self.restartWatch(of: daemon, loaded, configEnvironment, logger)
+            let watching: Task<Void, Never> = Task { await watch.run() }
+            defer { watching.cancel() }
             try await group.run()
+            watching.cancel()
             await upgrades.finish()
             // The watchdog must not probe event loops that have shut down.
             supervisor.stopWatching()
@@ -161,6 +166,17 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             // Send RST on exit, so that truncated data is not mistaken for EOF.
             OpenDescriptors.resetAll()
             return self.report(error)
+        }
+    }
+
+    private func restartWatch(
+        of daemon: any DaemonService, _ loaded: LoadedSettings<Settings>, _ configEnvironment: ConfigEnvironment, _ logger: Logger
+    ) -> RestartWatch<Settings> {
+        RestartWatch(daemon: daemon, program: self.name, running: loaded, logger: logger) {
+            try self.load(loaded.path, configEnvironment)
+        } validate: {
+            try self.validate($0, configEnvironment, .configuration)
+            try ListenCheck.checkAddresses($0.settings.listeners)
         }
     }
 

@@ -4,11 +4,18 @@ import Observability
 import ServiceLifecycle
 import Settings
 import Systemd
+import TunnelWire
 
 /// What `DaemonProgram` needs from a server or a client.
 package protocol DaemonService: Service {
     var admin: any AdminSource { get }
     var certificates: CertificateWatch { get }
+    /// Where `RestartWatch` leaves what it finds, for the daemon's reports.
+    var restartRisks: Live<[DaemonReport.Finding]> { get }
+    /// The DNS names that it needs to dial its present links again.
+    func dialledNames() async -> [String]
+    /// A long one shows a metered line, on which lookups should be rare too.
+    var heartbeatInterval: Duration { get }
     /// Reloads the configuration and returns one line per change. An invalid file throws and changes nothing.
     func reload() async throws -> [String]
     /// The TCP addresses of the active configuration, and the keys of those that a socket unit overrides.
@@ -46,9 +53,10 @@ extension DaemonService {
 }
 
 /// The part of a daemon's settings that its program needs itself.
-package protocol DaemonSettings: Sendable {
+package protocol DaemonSettings: Sendable, Equatable {
     /// The name by which peers know this process.
     var name: String { get }
+    var stateDirectory: String { get }
     var log: LogSettings { get }
     var admin: AdminSettings { get }
     var congestionControl: String { get }

@@ -62,6 +62,7 @@ struct ClientAdmin: AdminSource {
         status.distribution = try await self.client.onLoop { $0.links.distribution }
         status.nodeAddress = self.client.nodeDevice?.assignment?.address.description
         status.kernelLacks = try await self.client.onLoop { $0.interception?.missingFeatures?.compactMap(\.module) }
+        status.redundancy = try await self.client.onLoop { $0.links.reviewRedundancy() }
         return .client(status)
     }
 
@@ -182,6 +183,11 @@ struct ClientAdmin: AdminSource {
 
 extension GotunnelClient: DaemonService {
     package var admin: any AdminSource { ClientAdmin(self) }
+
+    /// `onLoop` fails only after the event loop has ended.
+    package func dialledNames() async -> [String] { (try? await self.onLoop { $0.links.namesInUse }) ?? [] }
+
+    package var heartbeatInterval: Duration { self.settings.withLock { $0.heartbeatInterval } }
 
     package var adminAddressProblem: (@Sendable (String?) -> Void)? {
         guard self.settings.withLock({ $0.isReachedByServers || !$0.forwards.isEmpty }) else { return nil }

@@ -21,6 +21,7 @@ package final class GotunnelClient: Service {
     let settings: Mutex<ClientSettings>
     let startedAt = Timestamp.now()
     package let certificates: CertificateWatch
+    package let restartRisks = Live<[DaemonReport.Finding]>([])
     let exposures: ExposureRegistry
     /// Nil without `pod_network`.
     let pods: PodInterception?
@@ -223,7 +224,8 @@ package final class GotunnelClient: Service {
     }
 
     private var machineFindings: [DaemonReport.Finding] {
-        self.problems.withLock { $0 }.sorted { $0.key < $1.key }.map { DaemonReport.Finding($0, $1) }
+        let problems: [DaemonReport.Finding] = self.problems.withLock { $0 }.sorted { $0.key < $1.key }.map { .init($0, $1) }
+        return self.restartRisks.current + problems
             + MachineFindings.current(routes: self.nodeDevice?.rows ?? [], budget: self.budget, certificates: self.certificates)
     }
 

@@ -1,6 +1,7 @@
 import AdminModel
 import Netlink
 import Settings
+import Support
 
 /// Words what has stopped a packet, and what to do about it. Pure.
 struct ObstacleText {
@@ -9,13 +10,17 @@ struct ObstacleText {
         case nftables(TraceEvent.Chain.Family)
         /// The name of the program, such as `iptables-legacy`.
         case iptables(String)
-    }
 
-    private typealias Matches = (iptables: String, nft: String)
+        var isIptables: Bool { if case .iptables = self { true } else { false } }
+    }
 
     /// What was seen of the packet.
     let end: TraceReport.End
     let packet: TraceEvent.Packet
+    /// Of this machine's daemon.
+    var needs = FirewallNeeds()
+    /// ufw then also owns the policies of iptables' filter table.
+    var isUfwEnabled: Bool = false
 
     /// - Parameter rule: as its program lists it; nil for the chain's policy.
     func dropped(
@@ -29,49 +34,67 @@ struct ObstacleText {
         let cause: String =
             rule.map { "the rule \($0) in \(place) \(verb)" } ?? "\(place) drops by default, and no rule accepts it"
         guard !table.hasPrefix("gotunnel") else {
-            return TraceReport.Obstacle(
-                cause,
-                remedy:
-                    "that table is gotunnel's own: gotunnelctl routes there says why, and kubernetes.allow_ports admits a port")
+            // The guard drops what would leave unencrypted, which no port can be opened for.
+            let advice: String = chain == "guard" ? "" : ", and kubernetes.allow_ports admits a port"
+            return TraceReport.Obstacle(cause, remedy: "that table is gotunnel's own: gotunnelctl routes there says why\(advice)")
         }
-        var obstacle = TraceReport.Obstacle(cause, remedy: self.remedy(chain: chain, table: table, of: owner))
+        let isUfws: Bool = chain.hasPrefix("ufw") || (self.isUfwEnabled && rule == nil && table == "filter" && owner.isIptables)
+        let remedy: String? =
+            isUfws || table == "firewalld"
+            ? self.remedy(forUfw: isUfws) : self.remedy(chain: chain, table: table, of: owner)
+        var obstacle = TraceReport.Obstacle(cause, remedy: remedy)
         obstacle.isForeignRule = true
         obstacle.isNetworkPolicy = [chain, table].contains(where: Self.enforcesNetworkPolicies)
         return obstacle
     }
 
-    private func remedy(chain: String, table: String, of owner: Owner) -> String? {
-        let isManaged: Bool = table == "firewalld" || chain.hasPrefix("ufw")
-        if isManaged, [self.end.input, self.end.output].contains(NodeNetworkSettings.interface) {
-            return "run gotunnelctl firewall-sync there"
-        }
-        guard !isManaged, !self.acceptingMatches.isEmpty else { return nil }
-        let commands: [String] = self.acceptingMatches.map { iptables, nft in
-            switch owner {
-            case .nftables(let family): "nft insert rule \(family) \(table) \(chain) \(nft) accept"
-            case .iptables(let program): "\(program)\(table == "filter" ? "" : " -t \(table)") -I \(chain) \(iptables) -j ACCEPT"
-            }
-        }
-        return "run \"\(commands.joined(separator: "; "))\" there, and add that to the saved rules"
+    private func remedy(forUfw isUfw: Bool) -> String? {
+        guard self.missingRules.isEmpty else { return "run gotunnelctl firewall-sync there" }
+        guard let (source, port) = self.overlay else { return nil }
+        guard !isUfw else { return "run \"ufw allow from \(source) to any port \(port) proto udp\" there" }
+        let family: String = self.packet.source.isIPv6 ? "ipv6" : "ipv4"
+        let option = "--add-rich-rule='rule family=\(family) source address=\(source) port port=\(port) protocol=udp accept'"
+        return "run \"firewall-cmd \(option); firewall-cmd --permanent \(option)\" there"
     }
 
-    /// Only two kinds of traffic are safe to accept unseen: the device's, which gotunnel filters, and another Node's overlay.
-    private var acceptingMatches: [Matches] {
-        let device: String = NodeNetworkSettings.interface
-        let inward: Matches = ("-i \(device)", "iifname \(device)")
-        let outward: Matches = ("-o \(device)", "oifname \(device)")
-        switch (self.end.input, self.end.output) {
-        case (device, nil): return [inward]
-        case (nil, device): return [outward]
-        // What is forwarded passes the same chain in both directions.
-        case (device, _), (_, device): return [inward, outward]
-        default: break
+    private func remedy(chain: String, table: String, of owner: Owner) -> String? {
+        var commands: [String] = []
+        switch owner {
+        case .nftables(let family):
+            commands = self.missingRules.map { $0.nftCommand(table: "\(family) \(table)", chain: chain) }
+            if commands.isEmpty, let (source, port) = self.overlay {
+                let match = "\(self.packet.source.isIPv6 ? "ip6" : "ip") saddr \(source) udp dport \(port)"
+                commands = ["nft insert rule \(family) \(table) \(chain) \(match) accept"]
+            }
+        case .iptables(let name):
+            let program: String = name + (table == "filter" ? "" : " -t \(table)")
+            commands = self.missingRules.map { $0.command(program, chain: chain) }
+            if commands.isEmpty, let (source, port) = self.overlay {
+                commands = ["\(program) -I \(chain) -s \(source) -p udp --dport \(port) -j ACCEPT"]
+            }
         }
-        guard self.end.isWrapped, self.packet.destinationPort != 0 else { return [] }
-        let source = "\(self.packet.source)"
-        let port: Int = self.packet.destinationPort
-        let family: String = self.packet.source.isIPv6 ? "ip6" : "ip"
-        return [("-s \(source) -p udp --dport \(port)", "\(family) saddr \(source) udp dport \(port)")]
+        return commands.isEmpty ? nil : "run \"\(commands.joined(separator: "; "))\" there, and add that to the saved rules"
+    }
+
+    /// All that the daemon needs of the chain that has stopped the packet, if the packet is such traffic. A chain that stops the
+    /// device's input usually stops the pods' intercepted connections too, which no probe from another machine would show.
+    private var missingRules: [FirewallRule] {
+        let device: String = NodeNetworkSettings.interface
+        let input: [FirewallRule] = self.needs.rules.filter { $0.hook == .input && !$0.isPort }
+        let isIntercepted: Bool = self.needs.mark.map { self.packet.mark & ($0 | 0xFFFF) == $0 } ?? false
+        return switch (self.end.input, self.end.output) {
+        case (device, nil): (input + [.inputFromDevice]).withoutDuplicates()
+        case (nil, device): [.forwardToDevice]
+        // What is forwarded passes the same chain in both directions.
+        case (device, _), (_, device): [.forwardFromDevice, .forwardToDevice]
+        case (_?, nil) where isIntercepted: input
+        default: []
+        }
+    }
+
+    /// Besides what gotunnel filters itself, only another Node's overlay is safe to accept unseen.
+    private var overlay: (source: String, port: Int)? {
+        self.end.isWrapped && self.packet.destinationPort != 0 ? ("\(self.packet.source)", self.packet.destinationPort) : nil
     }
 
     /// By the names of Calico, of kube-router and so k3s, and of kube-network-policies.

@@ -25,7 +25,9 @@ extension TraceReport.Obstacle {
         if packet.source.isIPv6 {
             self.init("routing discards it", remedy: "see the sysctl net.ipv6.conf.all.forwarding and \(command) there")
         } else if !onward.isLocal, input.value(of: .forwarding) == 0 {
-            self.init("forwarding is off on \(input.name)", remedy: "set the sysctl net.ipv4.ip_forward to 1 there")
+            self.init(
+                "forwarding is off on \(input.name)",
+                remedy: "run \"sysctl -w net.ipv4.ip_forward=1\" there, and keep that in /etc/sysctl.d")
         } else if isRefused, back?.isLocal ?? false {
             self.init("its source is also that machine's own address", remedy: "find \(packet.source) in ip address there")
         } else if isRefused, let detour = Self(divertingFrom: packet.source, Route.Flow(), interfaces: interfaces) {

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Netlink
+import Settings
 import Support
 
 /// Traces one probe on this machine, for as long as it exists. It needs `CAP_NET_ADMIN`.
@@ -12,13 +13,16 @@ package actor Trace {
 
     private let table: TraceTable
     private let name: String
+    private let needs: FirewallNeeds
     private var journey: Journey
     /// The counters before the probe was repeated.
     private var baselines: [LegacyName: [LegacyTable.Drop]] = [:]
 
     private static let deviceLimit: Int = 64
 
-    package init(_ probe: Probe) throws(KernelError) {
+    /// - Parameter needs: of this machine's daemon, for the remedies.
+    package init(_ probe: Probe, needs: FirewallNeeds) throws(KernelError) {
+        self.needs = needs
         guard Probe.tags.contains(probe.tag) else { throw KernelError("the probe's tag is out of range") }
         let rules = TraceRules(probe: probe)
         // Without the privilege this fails too, and the table's error says it better. A chain can name an interface that is gone.
@@ -49,12 +53,20 @@ package actor Trace {
             end.input = position.packet.inputInterface.flatMap { interfaces[$0]?.name }
             end.output = position.packet.outputInterface.flatMap { interfaces[$0]?.name }
             end.entersDevice = position.packet.outputInterface.flatMap { interfaces[$0] }.map { !$0.sendsAsIs } ?? false
-            end.obstacle = await self.obstacle(fate, ObstacleText(end: end, packet: position.packet), interfaces, earlier)
+            let text = ObstacleText(end: end, packet: position.packet, needs: self.needs, isUfwEnabled: Self.isUfwEnabled)
+            end.obstacle = await self.obstacle(fate, text, interfaces, earlier)
             report.ends.append(end)
             // What follows a packet that was stopped, such as a reset, says nothing about the path.
             if case .dropped = fate { break }
         }
         return report
+    }
+
+    /// Unlike `ufw status`, its file needs no root.
+    private static var isUfwEnabled: Bool {
+        // The file is missing without ufw.
+        let bytes: [UInt8] = (try? SystemFiles().read("/etc/ufw/ufw.conf", limit: 1 << 16))?.bytes ?? []
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").contains("ENABLED=yes")
     }
 
     /// Reads until the events pause, because a packet that is between two checkpoints would seem to have been stopped there.

@@ -1,3 +1,5 @@
+import AdminClient
+import AdminModel
 import ArgumentParser
 import Foundation
 import Settings
@@ -31,6 +33,23 @@ struct ConfigSource: ParsableArguments {
                 file: try found.get(), line: nil, key: nil, message: "no configuration: ./\(local) seems to be another program's",
                 hint: "set this machine up with gotunnelctl init or gotunnelctl join, or name the file to check it anyway")
         ])
+    }
+
+    /// The original gotunnel's units keep `config.yaml` in their working directory, where only the running daemon knows of it.
+    /// This process then moves there too, because the file's relative paths and the default `state_dir` begin there.
+    static func locateOrAskDaemon(_ argument: String?) async throws -> [String] {
+        do { return try locate(argument) } catch let error as SettingsError where argument == nil {
+            let admin = AdminClient(socket: Connection.defaultSocket(preferring: .server), timeout: .seconds(2))
+            // Without a daemon that answers, the first error stands.
+            guard let status = try? await admin.status(), let path = status.config, configEnvironment.files.exists(path) else {
+                throw error
+            }
+            // Only root and the daemon's user may follow that link.
+            _ = ["/proc/\(status.process.pid)/cwd", URL(filePath: path).deletingLastPathComponent().path].first {
+                FileManager.default.changeCurrentDirectoryPath($0)
+            }
+            return [path]
+        }
     }
 
     /// A file with mistakes is still gotunnel's if it has one of the sections, and a key for credentials or servers.

@@ -33,7 +33,7 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("How long to wait for each lookup, connection and answer.", valueName: "duration"))
     var timeout: String = "5s"
 
-    @Flag(help: "On a controller with the node network, try every Node instead of at most 20, and ask those at fault.")
+    @Flag(help: "On a controller, ask every machine for its own diagnosis, and try every Node instead of at most 20.")
     var nodes = false
 
     /// A daemon runs it to answer a server.
@@ -72,17 +72,18 @@ struct DoctorCommand: AsyncParsableCommand {
             let report: DoctorReport = await Examination.report(on: files, timeout: try parsedTimeout(), nodes: scope)
             return forServer ? report.withoutSecrets(of: files) : report
         }
-        guard let server = files.compactMap(\.settings?.server).first else {
+        guard let file = files.first(where: { $0.settings?.server != nil }), let server = file.settings?.server else {
             throw SetupError(
                 .usage, "only a controller can ask another machine, and only as root; run gotunnelctl doctor without a name")
         }
-        return try await RemoteDiagnosis.report(on: machine, through: AdminClient(socket: server.admin.socket))
+        return try await RemoteDiagnosis.report(
+            on: machine, through: AdminClient(socket: server.admin.socket), under: file, timeout: try parsedTimeout())
     }
 
     func run() async throws {
         let report: DoctorReport
         do {
-            let files = try ConfigSource.locate(config).map {
+            let files = try await ConfigSource.locateOrAskDaemon(config).map {
                 ConfigurationCheck(path: $0, in: ConfigSource.configEnvironment(of: $0))
             }
             report = try await self.report(on: files)

@@ -13,8 +13,8 @@ struct SettingsCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings", abstract: "Show and change the cluster settings.",
         discussion: """
-            The cluster stores services, clients, exposures.ports and exposures.allow_bind. With the node network, it also \
-            stores these under kubernetes:
+            The cluster stores services, clients, exposures.ports, exposures.allow_bind and require_redundancy. With the node \
+            network, it also stores these under kubernetes:
 
               allow_ports      further ports that the Nodes admit from the tunnel
               lan_hosts        hosts in the controllers' network that workers reach

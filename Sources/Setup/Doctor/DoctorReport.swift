@@ -6,8 +6,10 @@ package struct DoctorReport: Sendable, Codable {
         var role: String?
         var name: String?
         var checks: [Finding]
+        /// With `--nodes`: the machines that this controller has no diagnosis of.
+        var leftOut: [String]?
 
-        private enum CodingKeys: String, CodingKey { case config, role, name, checks }
+        private enum CodingKeys: String, CodingKey { case config, role, name, checks, leftOut }
     }
 
     package let faults: Int

@@ -47,6 +47,25 @@ package struct Examination: Sendable {
         return finding.map { [$0.subject, $0.message].compactMap(\.self).joined(separator: ": ") }
     }
 
+    /// What a controller can try of another machine's Node; empty if that is none, or without the node network.
+    static func findings(
+        aboutNode row: NodeRow, of fleet: Fleet, under configuration: ConfigurationCheck, timeout: Duration
+    ) async -> TracedFindings {
+        guard let settings = configuration.settings?.server, settings.hasNodeNetwork else { return TracedFindings([]) }
+        let examination = Examination(
+            configuration: configuration, timeout: timeout, scope: NodeScope(isComplete: false) { _, _ in })
+        let daemon: DaemonFacts = await examination.daemon(.server, settings.admin)
+        var probe = EgressProbe(settings: settings, environment: configuration.environment, timeout: timeout)
+        // A Node may have another name than its daemon.
+        probe.isWanted = { $0.name == row.name || ($0.internalIPv4.map { "\($0)" == row.nodeAddress } ?? false) }
+        let cluster: EgressFacts = await probe.facts(isRunning: true)
+        guard let name = cluster.nodes.first(where: probe.isWanted)?.name else { return TracedFindings([]) }
+        let needs = FirewallNeeds(settings)
+        let findings: [Finding] = await examination.node(daemon, settings.kubernetes?.intercept, needs, settings.stateDirectory)
+            .findings(aboutNodeIn: cluster, named: name)
+        return await Tracer(name: settings.name, fleet: fleet, needs: needs, timeout: timeout).explain(findings, limit: 1)
+    }
+
     private func sections() async -> [DoctorReport.Section] {
         let path = self.configuration.path
         if HostProbe.isClosedToUser(self.configuration) {
@@ -102,12 +121,15 @@ package struct Examination: Sendable {
         let isUnrouted: Bool = diagnosis.isUnrouted && diagnosis.findings.hasFault
         findings += await self.cluster(of: daemon, settings, egress: egress, fleet: fleet, isUnrouted: isUnrouted)
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
-        let tracer = Tracer(name: settings.name, fleet: fleet, timeout: self.timeout)
+        let tracer = Tracer(name: settings.name, fleet: fleet, needs: FirewallNeeds(settings), timeout: self.timeout)
         let traced: TracedFindings = await tracer.explain(findings, limit: self.scope.traceLimit)
         let own = DoctorReport.Section(
             config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: traced.result)
-        guard self.scope.isComplete, let fleet else { return [own] }
-        return [own] + (await RemoteDiagnosis.sections(atFaultIn: traced, besides: settings.name, of: fleet))
+        guard self.scope.isComplete else { return [own] }
+        guard let fleet else { return [FleetSummary.unasked(own)] }
+        var summary = FleetSummary(own: own, culprits: traced.culprits, machines: fleet.machines)
+        summary.answers = await fleet.diagnoses(of: summary.toAsk, within: self.timeout * 24)
+        return summary.sections
     }
 
     /// - Parameter isUnrouted: a fault says that this controller has no route to any other.
@@ -127,6 +149,7 @@ package struct Examination: Sendable {
         var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
         node.fleet = fleet
+        node.mappedPorts = await NeighbourProbe.mappedPorts(of: daemon, bind: "\(settings.exposures.bind)", timeout: self.timeout)
         if isUnrouted { return findings + (await node.findings(lacking: "a route to the other controllers")) }
         if daemon.server?.lacksState ?? false { return findings + (await node.findings(lacking: "the cluster's state")) }
         // Where the server's own kubeconfig fails, kubectl would only wait.
@@ -149,8 +172,9 @@ package struct Examination: Sendable {
         var links: [Finding] = diagnosis.findingsWithLeads
         if settings.isDialled {
             let evidence = EvidenceProbe(uplink: credentials?.link.uplink ?? Uplink(), timeout: self.timeout)
-            links = PathDiagnosis.dialledWorker(
-                daemon.client, port: settings.listen.port, hasDefaultRoute: evidence.hasDefaultRoute)
+            links =
+                PathDiagnosis.dialledWorker(
+                    daemon.client, port: settings.listen.port, hasDefaultRoute: evidence.hasDefaultRoute) + diagnosis.dependence
         }
         let isCutOff: Bool = links.hasFault && !diagnosis.reachesAServer
 
@@ -180,7 +204,8 @@ package struct Examination: Sendable {
         }
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
         let tracer = Tracer(
-            name: settings.name, uplink: credentials?.link.uplink ?? Uplink(), callBack: node.callBack?.outcome,
+            name: settings.name, needs: FirewallNeeds(settings), uplink: credentials?.link.uplink ?? Uplink(),
+            callBack: node.callBack?.outcome,
             timeout: self.timeout)
         findings = await tracer.explain(findings, limit: self.scope.traceLimit).result
         return .init(config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: findings)
@@ -194,7 +219,8 @@ package struct Examination: Sendable {
         let targets = settings.isDialled ? [] : ServerTargets.of(client: settings, status: status, learned: learned)
         let probe = ServerProbe(link: link, provider: settings.tlsProvider, timeout: self.timeout)
         let names: [HostPort: Set<String>] = GotunnelClient.learnedNames(stateDirectory: settings.stateDirectory)
-        return ServerDiagnosis(servers: await probe.facts(of: targets, policy: policy), names: names)
+        return ServerDiagnosis(
+            servers: await probe.facts(of: targets, policy: policy), names: names, redundancy: status?.redundancy)
     }
 
     private func paths(of daemon: DaemonFacts) async -> [RouteRow] {

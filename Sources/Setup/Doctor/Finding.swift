@@ -1,4 +1,5 @@
 import Addresses
+import AdminModel
 import Support
 
 /// What a check has found out about one subject. It is one line of the report.
@@ -25,6 +26,8 @@ package struct Finding: Sendable, Equatable, Codable {
     var cause: String?
     /// The machine that it is about, if `subject` says more than its name. Not part of the report.
     var machine: String?
+    /// What that machine has reported of itself, if its own diagnosis would say the same. Not part of the report.
+    var risk: ReportedFinding.Risk?
     /// The address that it is about. Not part of the report.
     var address: HostPort?
     /// The probe behind the finding, which `Tracer` can repeat. Not part of the report.
@@ -54,11 +57,14 @@ package struct Finding: Sendable, Equatable, Codable {
 }
 
 extension Finding {
+    /// The name of the machine that it may be about.
+    var owner: String? { self.machine ?? self.subject }
+
     /// The same finding in other words.
     func reworded(_ status: Status, about subject: String?, _ message: String, remedy: String?) -> Finding {
         var finding = Finding(self.check, status, about: subject, message, remedy: remedy)
         finding.cause = self.cause
-        finding.machine = self.machine ?? self.subject
+        finding.machine = self.owner
         finding.address = self.address
         finding.lead = self.lead
         return finding

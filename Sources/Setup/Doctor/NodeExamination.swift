@@ -17,6 +17,8 @@ struct NodeExamination: Sendable {
     let isRoot: Bool
     let timeout: Duration
     let scope: NodeScope
+    /// On a controller.
+    var mappedPorts: [PlainFirewall.MappedPort] = []
     /// On a controller, if it may ask other machines.
     var fleet: Fleet?
     /// On a worker that a server answers.
@@ -30,7 +32,7 @@ struct NodeExamination: Sendable {
             skipped += [.kubelet, .workloads]
             if intercept.includesPods { skipped.append(.pods) }
         }
-        let firewall: [Finding] = self.isRoot ? await self.workloadDiagnosis(routes: [], triesRemotePod: false).firewall : []
+        let firewall: [Finding] = self.firewall(await self.neighbours(await FirewallListing.read()))
         return firewall + skipped.map { Finding($0, .skipped, "needs \(lack)") }
     }
 
@@ -38,6 +40,7 @@ struct NodeExamination: Sendable {
     func findings(cluster: EgressFacts? = nil) async -> [Finding] {
         var findings: [Finding] = []
         var nodes: [NodeHealth] = []
+        let listing: FirewallListing? = await FirewallListing.read()
         if self.needs.nodeNetwork != nil {
             var facts: NodeNetworkFacts = await NodeNetworkProbe(
                 daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout, scope: self.scope
@@ -57,9 +60,10 @@ struct NodeExamination: Sendable {
             facts.routes.removeAll { $0.client.map(offline.contains) ?? false }
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role) + findings
             findings += EntryDiagnosis.roles(self.daemon.status?.process.interfaces ?? [])
-            if isUp, self.isRoot, self.daemon.role == .server {
+            findings += EntryDiagnosis.forwarding(isOffOn: facts.unforwarded, among: self.daemon.podInterfaces)
+            if isUp, self.daemon.role == .server, let listing {
                 findings += EntryDiagnosis.findings(
-                    await OverlayPortProbe.openPorts(self.daemon.status?.process.interfaces ?? []))
+                    OverlayPortProbe.openPorts(self.daemon.status?.process.interfaces ?? [], in: listing))
             }
             if isUp { findings += await self.reachFindings(facts, nodes: nodes, cluster: cluster) }
         }
@@ -67,11 +71,27 @@ struct NodeExamination: Sendable {
             let unreached = Set<String>(nodes.filter(NodeHealthDiagnosis.explainsKubelet).map(\.node.name))
             findings += EgressDiagnosis.findings(cluster, daemon: self.daemon, besides: unreached)
         }
-        if self.scope.isComplete, nodes.isEmpty, self.daemon.role == .server || self.needs.nodeNetwork == nil {
+        if self.scope.isComplete, self.daemon.role == .client {
+            findings.append(Finding(.nodes, .skipped, "only a controller can check the other machines"))
+        } else if self.scope.isComplete, nodes.isEmpty, self.needs.nodeNetwork != nil {
             findings.append(
                 Finding(.nodes, .skipped, "--nodes needs a controller whose node network is up, and that lists Nodes"))
         }
-        return findings + (await self.podFindings(remotePods: cluster?.workerPods ?? [], nodes: nodes))
+        let neighbours: NeighbourFacts = await self.neighbours(listing)
+        return findings + (await self.podFindings(remotePods: cluster?.workerPods ?? [], nodes: nodes, neighbours))
+            + self.firewall(neighbours)
+    }
+
+    /// For `doctor NAME`: what this controller can try of one other Node.
+    func findings(aboutNodeIn cluster: EgressFacts, named name: String) async -> [Finding] {
+        let facts: NodeNetworkFacts = await NodeNetworkProbe(
+            daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout, scope: self.scope
+        ).facts()
+        guard facts.routes.contains(where: { $0.via == .local }) else { return [] }
+        var probe = NodeHealthProbe(cluster: cluster, routes: facts.routes, scope: self.scope, timeout: self.timeout)
+        probe.only = name
+        let nodes: [NodeHealth] = await probe.facts()
+        return NodeHealthDiagnosis.rows(nodes, total: nodes.count)
     }
 
     /// The connections that others open: the workers' from a controller, and a controller's from a worker.
@@ -96,22 +116,27 @@ struct NodeExamination: Sendable {
         return ReachDiagnosis.findings(await own + probe.fromWorkers(probe.plan(for: nodes, own: ports), of: fleet))
     }
 
-    /// - Parameter routes: those of the pod network.
-    private func workloadDiagnosis(routes: [RouteRow], triesRemotePod: Bool) async -> WorkloadDiagnosis {
+    private var usedNeeds: FirewallNeeds {
         var used: FirewallNeeds = self.needs
         if !self.usesPort { used.port = nil }
-        return WorkloadDiagnosis(
-            neighbours: await NeighbourProbe.facts(
-                role: self.daemon.role, needs: used, or: self.needs, intercept: self.intercept),
-            needs: used,
-            reachesPods: self.intercept?.includesPods ?? false || self.needs.nodeNetwork != nil,
-            podCIDRs: routes.compactMap { CIDR($0.destination) },
-            unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) },
-            triesRemotePod: triesRemotePod)
+        return used
+    }
+
+    private func neighbours(_ listing: FirewallListing?) async -> NeighbourFacts {
+        await NeighbourProbe(
+            role: self.daemon.role, needs: self.usedNeeds, wider: self.needs, mappedPorts: self.mappedPorts,
+            intercept: self.intercept, isRoot: self.isRoot
+        ).facts(listing)
+    }
+
+    private func firewall(_ neighbours: NeighbourFacts) -> [Finding] {
+        FirewallDiagnosis(
+            neighbours: neighbours, needs: self.usedNeeds, hasUntriedPods: !self.isRoot && self.daemon.hasPodInterfaces
+        ).findings
     }
 
     /// - Parameter remotePods: see `WorkloadProbe`. They are not used if the pods of `nodes` have been tried.
-    private func podFindings(remotePods: [HostPort], nodes: [NodeHealth]) async -> [Finding] {
+    private func podFindings(remotePods: [HostPort], nodes: [NodeHealth], _ neighbours: NeighbourFacts) async -> [Finding] {
         var findings = [Finding]()
         var routes = [RouteRow]()
         let hasNodeNetwork = self.needs.nodeNetwork != nil
@@ -124,15 +149,15 @@ struct NodeExamination: Sendable {
             findings += PodNetworkDiagnosis.findings(facts, mark: intercept.mark)
         }
         let hasWorkloads = self.intercept?.isEnabled == true || hasNodeNetwork
+        guard hasWorkloads else { return findings }
         guard self.isRoot else {
-            return findings
-                + (hasWorkloads ? [Finding(.workloads, .skipped, "only root can enter a pod's network namespace")] : [])
+            return findings + [Finding(.workloads, .skipped, "only root can enter a pod's network namespace")]
         }
-        let diagnosis: WorkloadDiagnosis = await self.workloadDiagnosis(routes: routes, triesRemotePod: nodes.isEmpty)
-        guard hasWorkloads else { return findings + diagnosis.firewall }
-        guard self.daemon.status != nil else {
-            return findings + [Finding(.workloads, .skipped, self.daemon.absence)] + diagnosis.firewall
-        }
+        guard self.daemon.status != nil else { return findings + [Finding(.workloads, .skipped, self.daemon.absence)] }
+        let diagnosis = WorkloadDiagnosis(
+            neighbours: neighbours, needs: self.usedNeeds, reachesPods: self.intercept?.includesPods ?? false || hasNodeNetwork,
+            podCIDRs: routes.compactMap { CIDR($0.destination) },
+            unrouted: routes.filter { $0.state == .refused }.compactMap { CIDR($0.destination) }, triesRemotePod: nodes.isEmpty)
         let near = routes.filter { !$0.isTunnelled }.compactMap { CIDR($0.destination) }
         let probe = WorkloadProbe(
             reachesPods: diagnosis.reachesPods, isRouted: hasNodeNetwork, remotePods: remotePods, triesRemotePod: nodes.isEmpty,
@@ -140,6 +165,6 @@ struct NodeExamination: Sendable {
             timeout: self.timeout)
         findings += diagnosis.workloads(await probe.facts())
         if !nodes.isEmpty { findings += NodeHealthDiagnosis.workloads(nodes) }
-        return findings + diagnosis.firewall
+        return findings
     }
 }

@@ -1,6 +1,6 @@
 /// How far `doctor` looks beyond its own machine.
 package struct NodeScope: Sendable {
-    /// On a controller with the node network: every Node is tried, and those at fault are asked for their own diagnosis.
+    /// On a controller: every Node is tried, and every machine is asked for its own diagnosis.
     let isComplete: Bool
     /// False where a daemon runs `doctor` for a server, which would otherwise start inquiries of its own.
     package var asksOthers: Bool = true

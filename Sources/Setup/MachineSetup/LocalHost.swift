@@ -97,9 +97,11 @@ package struct LocalHost: SetupHost {
 
     package func firewall(for needs: FirewallNeeds) async -> FirewallChange {
         let steps: [Step] = await HostFirewalls.steps(for: needs, of: self.existing)
-        guard steps.isEmpty, geteuid() == 0 else { return FirewallChange(steps: steps) }
-        let blocks = await PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface)
-        return FirewallChange(steps: [], warnings: blocks.map { "The firewall's \($0.message); \($0.remedy)." })
+        guard steps.isEmpty, geteuid() == 0, needs != FirewallNeeds(), let listing = await FirewallListing.read() else {
+            return FirewallChange(steps: steps)
+        }
+        let blocks: [PlainFirewall.Block] = PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface, in: listing)
+        return FirewallChange(steps: [], warnings: blocks.isEmpty ? [] : ["The firewall's \(blocks.message); \(blocks.remedy)."])
     }
 
     package func outlook(of move: ControllerMove) async -> AnnounceResult? { await move.outlook() }
@@ -120,8 +122,11 @@ package struct LocalHost: SetupHost {
     }
 
     package func trial(of record: SetupRecord, _ scope: SetupTrial.Scope) -> [Step] {
-        SetupTrial(self.existing, record: record, deadline: self.deadline) { tag in try await self.callBack(record.name, tag: tag)
-        }.steps(scope)
+        var trial = SetupTrial(self.existing, record: record, deadline: self.deadline) { tag in
+            try await self.callBack(record.name, tag: tag)
+        }
+        trial.firewallNeeds = { self.configuredNeeds() ?? FirewallNeeds() }
+        return trial.steps(scope)
     }
 
     /// Asks a server to connect to this worker, whose files have been written by now.

@@ -2,6 +2,7 @@ import AdminModel
 import Doctor
 import Netlink
 import Provisioning
+import Settings
 
 /// The machine that `SetupProcedure` changes, as far as one daemon is concerned. `LocalHost` is the real one.
 package protocol SetupHost: Sendable {

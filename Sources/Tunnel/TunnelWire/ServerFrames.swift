@@ -79,9 +79,12 @@ package struct Peers: WirePayload, Equatable {
     package var servers: [PeerServer]
     /// The list names every server of the cluster, so any other is gone. Versions before 0.3.0 ignore it.
     package var isComplete = false
+    /// The operator accepts that a worker depends on one server. Versions before 0.8.0 ignore it.
+    package var waivesRedundancy = false
 
     /// Truncates the list to what fits into the frame.
-    package init(version: UInt64, servers: [PeerServer], isComplete: Bool = false) {
+    package init(version: UInt64, servers: [PeerServer], isComplete: Bool = false, waivesRedundancy: Bool = false) {
+        self.waivesRedundancy = waivesRedundancy
         self.version = version
         self.servers = Self.fitting(servers)
         self.isComplete = isComplete && self.servers.count == servers.count
@@ -91,7 +94,8 @@ package struct Peers: WirePayload, Equatable {
         buffer.writeInteger(self.version)
         buffer.writeInteger(UInt16(self.servers.count))
         for server in self.servers { server.write(into: &buffer) }
-        if self.isComplete { buffer.writeInteger(UInt8(1)) }
+        let flags = UInt8(flags: self.isComplete, self.waivesRedundancy)
+        if flags != 0 { buffer.writeInteger(flags) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -100,7 +104,9 @@ package struct Peers: WirePayload, Equatable {
         guard count <= Limits.peerServers else { throw WireError(.tooLong, "\(count) servers") }
         self.servers = []
         for _ in 0..<count { self.servers.append(try PeerServer(reading: &buffer)) }
-        self.isComplete = (buffer.readInteger(as: UInt8.self) ?? 0) & 1 != 0
+        let flags: UInt8 = buffer.readInteger(as: UInt8.self) ?? 0
+        self.isComplete = flags & 1 != 0
+        self.waivesRedundancy = flags & 2 != 0
     }
 
     /// As many servers as one frame holds: 64, or 28 if all names and addresses have the maximum length.

@@ -154,5 +154,7 @@ package struct RemoteLegs: Equatable, Sendable {
 
 extension ByteBuffer {
     /// In milliseconds since 1970. Bounded, so that arithmetic on it cannot overflow.
-    mutating func readWireTime() throws(WireError) -> Int64 { Int64(Swift.min(try self.readWire(UInt64.self, "time"), 1 << 47)) }
+    package mutating func readWireTime() throws(WireError) -> Int64 {
+        Int64(Swift.min(try self.readWire(UInt64.self, "time"), 1 << 47))
+    }
 }

@@ -21,6 +21,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var lanHosts: [LANHost]?
     /// `kubernetes.distribution`, which they reject too. Without it, the control plane's Nodes tell.
     package var distribution: Distribution?
+    /// `require_redundancy`, which versions before 0.8.0 reject. False accepts that a worker or the quorum depends on one controller.
+    package var requiresRedundancy: Bool?
 
     package init() {}
 

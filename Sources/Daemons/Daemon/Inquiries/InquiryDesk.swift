@@ -3,6 +3,7 @@ import Logging
 import NIOCore
 import Netlink
 import PacketTrace
+import Settings
 import Support
 
 /// Answers a server's inquiries about this machine, with the privileges that the daemon has anyway.
@@ -14,6 +15,7 @@ package actor InquiryDesk {
     }
 
     private let diagnosis: OwnDiagnosis
+    private let needs: FirewallNeeds
     private let logger: Logger
     private let dial: @Sendable (_ server: String) async -> [InquiryAnswer.Dial]
     /// By the probe's tag.
@@ -21,27 +23,35 @@ package actor InquiryDesk {
     /// Servers that ask while a diagnosis runs share its result.
     private var runningDiagnosis: Task<InquiryAnswer, Never>?
     private var inProgress: Int = 0
+    private var awaitingDiagnosis: Int = 0
 
     private static let lease: Duration = .seconds(10)
     private static let watchLimit: Int = 4
     private static let inquiryLimit: Int = 8
+    /// Those who wait for the one diagnosis cost almost nothing.
+    private static let awaitingLimit: Int = 128
     private static let longestWait: Int = 5_000
 
     /// - Parameters:
     ///   - configuration: the daemon's file.
     ///   - dial: tries a server's addresses.
     package init(
-        configuration: String, logger: Logger, dial: @escaping @Sendable (String) async -> [InquiryAnswer.Dial] = { _ in [] }
+        configuration: String, needs: FirewallNeeds, logger: Logger,
+        dial: @escaping @Sendable (String) async -> [InquiryAnswer.Dial] = { _ in [] }
     ) {
+        self.needs = needs
         self.dial = dial
         self.diagnosis = OwnDiagnosis(configuration: configuration)
         self.logger = logger
     }
 
     package func answer(_ inquiry: Inquiry, from server: String) async -> InquiryAnswer {
-        guard self.inProgress < Self.inquiryLimit else { return InquiryAnswer(refusal: "it is busy with other inquiries") }
-        self.inProgress += 1
-        defer { self.inProgress -= 1 }
+        let isDiagnosis: Bool = inquiry.action == .diagnose
+        guard isDiagnosis ? self.awaitingDiagnosis < Self.awaitingLimit : self.inProgress < Self.inquiryLimit else {
+            return InquiryAnswer(refusal: "it is busy with other inquiries")
+        }
+        if isDiagnosis { self.awaitingDiagnosis += 1 } else { self.inProgress += 1 }
+        defer { if isDiagnosis { self.awaitingDiagnosis -= 1 } else { self.inProgress -= 1 } }
         do {
             switch (inquiry.action, inquiry.probes.first) {
             case (.diagnose, _): return await self.diagnose(for: server)
@@ -88,7 +98,7 @@ package actor InquiryDesk {
         // A tag that spells a name would match this machine's own queries.
         guard probe.kind != .dns else { throw KernelError("it traces no DNS for another machine") }
         guard self.watches.count < Self.watchLimit else { throw KernelError("it is busy with other traces") }
-        self.watches[probe.tag] = Watch(trace: try Trace(probe), expiry: self.expiry(of: probe.tag))
+        self.watches[probe.tag] = Watch(trace: try Trace(probe, needs: self.needs), expiry: self.expiry(of: probe.tag))
     }
 
     private func renew(_ tag: UInt32) throws(KernelError) -> Trace {

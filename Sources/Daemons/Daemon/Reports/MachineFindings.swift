@@ -25,6 +25,12 @@ package enum MachineFindings {
     }
 }
 
+extension DaemonReport.Finding {
+    package init(_ risk: ReportedFinding.Risk, _ message: String) { self.init(risk.rawValue, message) }
+
+    package var risk: ReportedFinding.Risk? { ReportedFinding.Risk(rawValue: self.subject) }
+}
+
 extension [DaemonReport.Finding] {
     /// Nil if there are none.
     package var rows: [ReportedFinding]? {

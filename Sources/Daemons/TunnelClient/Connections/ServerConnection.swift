@@ -37,6 +37,8 @@ final class ServerConnection {
     var pods = PodReplica()
     var nodeNetwork: NodeNetworkInfo?
     var introductions: Introductions?
+    /// The server's latest PEERS has said so.
+    var waivesRedundancy = false
     var reportedDead: Set<String>?
     /// The last such report sent on this link.
     var healthyElsewhere = HealthyElsewhere([])

@@ -85,6 +85,7 @@ extension ServerLinks {
 
     private func learn(_ peers: Peers, from peer: ServerIdentity, on connection: ServerConnection) {
         var announcement: ServerAnnouncement = self.settings.isDialled ? self.dialledAnnouncement(peers) : .init(peers)
+        connection.waivesRedundancy = peers.waivesRedundancy
         let used: HostPort = connection.currentEndpoint.entry
         // A configured address is known anyway, and is the operator's to remove.
         let isLearned: Bool = self.directory.addresses.contains(used) && !self.directory.configured.contains(used)

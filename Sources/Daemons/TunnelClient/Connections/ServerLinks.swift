@@ -46,6 +46,7 @@ final class ServerLinks {
     let logger: Logger
     var plan: LinkPlan
     var takeovers = Takeovers()
+    var redundancy = RedundancyWatch()
     var directory: ServerDirectory
     private(set) var settings: ClientSettings
     private(set) var table: [Endpoint: ServerConnection] = [:] {

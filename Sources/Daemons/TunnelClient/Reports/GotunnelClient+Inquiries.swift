@@ -2,6 +2,7 @@ import Addresses
 import AdminModel
 import Daemon
 import NIOCore
+import Settings
 import Support
 import TunnelTransport
 import TunnelWire
@@ -9,7 +10,8 @@ import TunnelWire
 extension GotunnelClient {
     /// Only a server's session brings an INQUIRY here. A direct link from another worker does not.
     func answerInquiries(on worker: ClientLoop) {
-        let desk = InquiryDesk(configuration: self.configuration, logger: self.log) { [weak self] server in
+        let needs: FirewallNeeds = self.settings.withLock { FirewallNeeds($0) }
+        let desk = InquiryDesk(configuration: self.configuration, needs: needs, logger: self.log) { [weak self] server in
             await self?.tryAddresses(of: server) ?? []
         }
         let eventLoop: any EventLoop = self.eventLoop

@@ -39,7 +39,7 @@ final class WorkerReporter {
             if driver.peerCapabilities & HelloCapability.usage != 0 { drivers[id] = driver }
         }
         let sessions: [(WireID, resumes: Int)] = drivers.map { ($0, $1.snapshot().resumes) }
-        for (id, frame) in self.reports.frames(for: report, to: sessions, time: Timestamp.now().milliseconds) {
+        for (id, frame) in self.reports.frames(for: report, to: sessions, time: Timestamp.now().milliseconds, now: links.now) {
             drivers[id]?.send(.report(frame))
         }
     }
@@ -48,6 +48,8 @@ final class WorkerReporter {
     private static func findings(of worker: ClientLoop) -> [DaemonReport.Finding] {
         var findings: [DaemonReport.Finding] = []
         if worker.links.takeovers.areRecurring(at: worker.links.now) { findings.append(.init("name", Takeovers.explanation)) }
+        let redundancy: RedundancyStatus = worker.links.reviewRedundancy()
+        if redundancy.state == .dependent, let reason = redundancy.reason { findings.append(.init(.redundancy, reason)) }
         if let problem = worker.port?.problem { findings.append(.init("client.listen", problem)) }
         let announced: [[String: Bool]] = worker.links.connections.filter(\.isUp).compactMap(\.services)
         for forward in worker.forwards.entries {

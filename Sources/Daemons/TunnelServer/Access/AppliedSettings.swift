@@ -13,6 +13,8 @@ struct AppliedSettings: Sendable {
     /// Why those of `revision` cannot be used, as when a newer version has written them.
     private(set) var problem: String?
 
+    var waivesRedundancy: Bool { !(self.settings.requiresRedundancy ?? true) }
+
     func updated(from records: Records) -> AppliedSettings {
         var next = self
         next.revision = StoredSettings.revision(in: records)

@@ -126,13 +126,24 @@ struct NodeListing {
             row.findings = [Self.finding(self.absence(of: worker))]
             return row
         }
-        row.path = (self.dialled.contains(worker.name) ? "dialled by " : "linked to ") + linked.joined(separator: ",")
+        let forwarded: [String] = worker.links.filter { $0.forwarded ?? false }.map(\.server)
+        row.forwarded = forwarded.isEmpty ? nil : forwarded
+        row.path = Self.path(
+            to: linked.filter { !forwarded.contains($0) }, forwarded, isDialled: self.dialled.contains(worker.name))
         row.rttSeconds = worker.links.first { $0.server == self.status.name }?.rttSeconds
         row.findings = problems[worker.name] ?? []
         row.findings += problems[worker.nodeAddress ?? ""] ?? []
         row.hasBrokenRoute = !row.findings.isEmpty
         row.findings += exposures + (worker.findings ?? [])
         return row
+    }
+
+    /// Such as `linked to c1; forwarded to c2,c3`.
+    private static func path(to direct: [String], _ forwarded: [String], isDialled: Bool) -> String {
+        let groups: [(verb: String, names: [String])] = [
+            (isDialled ? "dialled by" : "linked to", direct), ("forwarded to", forwarded),
+        ]
+        return groups.filter { !$0.names.isEmpty }.map { "\($0.verb) \($0.names.joined(separator: ","))" }.joined(separator: "; ")
     }
 
     private func absence(of worker: WorkerRow) -> String {

@@ -3,6 +3,7 @@ import AdminModel
 import ClusterAPI
 import ClusterRecords
 import Daemon
+import FoundationEssentials
 import Settings
 import Support
 import Synchronization
@@ -60,6 +61,8 @@ struct ServerAdmin: AdminSource {
         status.recentElections = elections == 0 ? nil : elections
         status.findings = DaemonReport(findings: self.server.fleet.reporter.machineFindings).findings.rows
         status.split = self.shared.split.current.status
+        status.redundancyWaived = settings.waivesRedundancy ? true : nil
+        status.config = URL(filePath: self.server.reloader.path).absoluteURL.path
         status.removed = view.suspension == .removed ? true : nil
         return status
     }

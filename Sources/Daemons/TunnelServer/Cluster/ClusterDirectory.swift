@@ -141,6 +141,7 @@ final class ClusterDirectory: Sendable {
         case v040 = 4
         case v050 = 5
         case v060 = 6
+        case v080 = 8
     }
 
     /// Any peer that runs an earlier version.

@@ -1,6 +1,7 @@
 import ClusterAPI
 import ClusterCore
 import ClusterEtcd
+import ClusterRecords
 import ClusterRuntime
 import Daemon
 import Identity
@@ -58,7 +59,9 @@ final class ServerCluster: Sendable {
             for update in access.apply(update) { effects.apply(update) }
             switch update {
             case .committed(let index) where index != .zero: permit?.useUp()
-            case .recordsChanged(let changes): peers.recordsChanged(changes)
+            case .recordsChanged(let changes):
+                peers.recordsChanged(changes)
+                if changes[StoredSettings.headKey] != nil { announcer.announceServers() }
             case .otherTimeline(let address): splitWatch.noteOtherTimeline(at: address)
             case .timelineChanged: links.replace(proof.party)
             default: break

@@ -44,9 +44,12 @@ struct FleetLedger {
         /// A server before version 0.3.0 sends no reports.
         func link(at server: ServerName) -> WorkerLink { self.links[server] ?? WorkerLink(isAttached: true) }
 
-        /// The worker sends all of its servers the same.
+        /// The worker sends all of its servers the same, but each judges its clock. If one agrees, the wrong clock is a server's.
         var report: DaemonReport? {
-            self.holders.lazy.compactMap { self.links[$0] }.first { $0.isAttached && !$0.details.report.isEmpty }?.details.report
+            let reports = self.holders.lazy.compactMap { self.links[$0] }.filter(\.isAttached).map(\.details.report)
+            guard let report = reports.first(where: { !$0.isEmpty }) else { return nil }
+            if reports.allSatisfy({ $0.findings.contains { $0.risk == .clock } }) { return report }
+            return DaemonReport(findings: report.findings.filter { $0.risk != .clock }, paths: report.paths)
         }
     }
 
@@ -254,6 +257,11 @@ struct FleetLedger {
         }
     }
 
+    /// Of the online workers that report any.
+    var findings: [String: [DaemonReport.Finding]] {
+        self.entries.compactMapValues { $0.report.flatMap { $0.findings.isEmpty ? nil : $0.findings } }
+    }
+
     /// The workers' measured links with all servers, by worker.
     var legs: [String: [MeasuredLeg]] {
         var legs: [String: [MeasuredLeg]] = [:]
@@ -288,11 +296,13 @@ struct FleetLedger {
         let entry = self.entries[name] ?? Entry(listedAt: 0)
         let history = entry.history
         let traffic = entry.history.totalTraffic
-        let links = entry.holders.map { server in
+        let links: [WorkerRow.Link] = entry.holders.map { server in
             let link = entry.link(at: server)
-            return WorkerRow.Link(
+            var row = WorkerRow.Link(
                 server: server, linked: link.isAttached, streams: entry.links[server].map { Int($0.streams) },
                 rttSeconds: link.roundTrip == 0 ? nil : Double(link.roundTrip) / 1e6)
+            row.forwarded = link.isAttached && link.details.isForwarded ? true : nil
+            return row
         }
         let (version, build): (String, String?) = Version.parts(of: history.version)
         var row = WorkerRow(

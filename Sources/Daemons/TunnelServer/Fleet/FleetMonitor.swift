@@ -34,6 +34,10 @@ actor FleetMonitor {
     private let busiestPaths = Live<[PathRow]>([])
     /// Of this server, and of the peers that answer.
     private var reports: [ServerName: DaemonReport] = [:]
+    private var peerClocks: [ServerName: RemoteClock] = [:]
+    private var quorum = QuorumWatch()
+    /// For scrapes: the risks of each machine that has any.
+    private let risks = Live<[String: Set<ReportedFinding.Risk>]>([:])
     private var ephemeral = EphemeralWorkers()
     /// The ephemeral workers that this server has turned away since its last report.
     private var turnedAway: Set<String> = []
@@ -83,7 +87,11 @@ actor FleetMonitor {
     func run() async {
         while await Task.pause(for: self.interval) {
             await self.update(isSweep: self.sweptAt.map { .now - $0 >= Self.sweepInterval } ?? true)
+            await self.reviewCluster()
             await self.report()
+            let ofServers: [ServerName: [DaemonReport.Finding]] = self.reports.mapValues(\.findings)
+            self.risks.replace(
+                with: self.ledger.findings.merging(ofServers, uniquingKeysWith: +).mapValues { Set($0.compactMap(\.risk)) })
             self.busiestPaths.replace(with: PathGauges.selection(of: self.currentPaths, now: .now()))
             self.routing.nodes?.legs.replace(
                 with: RelayLegs(ofWorkers: self.ledger.legs, betweenServers: self.legsBetweenServers))
@@ -100,7 +108,11 @@ actor FleetMonitor {
         let series = GaugeFamily("gotunnel_client_missing", help: "1 for a worker that is offline.", in: registry)
         let total = registry.gauge("gotunnel_clients_missing", help: "Workers that are offline.")
         let paths = PathGauges(in: registry)
-        registry.onScrape { [missing, busiestPaths, store, routing = self.routing] in
+        let atRisk = GaugeFamily(
+            "gotunnel_machine_risk", help: "1 for a fault that waits for a machine's restart or a controller's loss.",
+            in: registry)
+        registry.onScrape { [missing, busiestPaths, risks, store, routing = self.routing] in
+            atRisk.set(risks.current.flatMap { machine, own in own.map { ([("machine", machine), ("risk", $0.rawValue)], 1) } })
             paths.set(busiestPaths.current)
             let records: Records = store.records
             let names: [String] = missing.current.union(routing.offlineNodes).filter { !records.hasRemoved(worker: $0) }.sorted()
@@ -205,6 +217,7 @@ actor FleetMonitor {
                 let report = try FleetReport(message: message)
                 self.exchange.received(report, from: peer)
                 self.reports[peer] = report.own
+                self.peerClocks[peer] = report.time.map { RemoteClock(time: $0, readAt: BootClock.now) }
                 self.ephemeral.noteTurnedAway(report.turnedAway, now: .now)
                 self.ledger.merge(report.items, from: peer, now: WallClock.milliseconds)
                 names.formUnion(report.items.map(\.name))
@@ -257,6 +270,15 @@ actor FleetMonitor {
         for name in revoked ?? [] { self.logger.notice("ephemeral worker was revoked", metadata: ["client": "\(name)"]) }
     }
 
+    private func reviewCluster() async {
+        let voters: QuorumWatch.Voters? = await self.reporter.voters()
+        let risks: [DaemonReport.Finding?] = [
+            self.quorum.problem(with: voters, now: BootClock.now).map { .init(.quorum, $0) },
+            RemoteClock.finding(amongPeers: self.peerClocks, own: Timestamp.now().milliseconds, now: BootClock.now),
+        ]
+        self.reporter.clusterRisks.replace(with: risks.compactMap(\.self))
+    }
+
     private func report() async {
         let first = self.loops.all[0]
         let own = await self.reporter.report()
@@ -265,10 +287,12 @@ actor FleetMonitor {
         self.exchange.note(changed: self.ledger.changed)
         self.ledger.changed = []
         self.reports = self.reports.filter { peers.contains($0.key) }
+        self.peerClocks = self.peerClocks.filter { peers.contains($0.key) }
         self.reports[self.directory.name] = own
         let messages: [ServerName: ByteBuffer] = self.exchange.reports(to: peers, from: self.ledger).mapValues { workers in
             var report: FleetReport = workers
             report.own = own
+            report.time = Timestamp.now().milliseconds
             report.turnedAway = Array(self.turnedAway)
             return report.message
         }

@@ -1,4 +1,5 @@
 import AdminModel
+import ClusterAPI
 import Daemon
 import NodeNetwork
 import Support
@@ -16,12 +17,23 @@ struct ServerReporter: Sendable {
     let certificates: CertificateWatch
     let split: Live<SplitVerdict>
     let loops: PerLoop<ServerLoop>
+    let cluster: any ClusterEngine
+    /// See `RestartWatch`.
+    let restartRisks = Live<[DaemonReport.Finding]>([])
+    /// What the `FleetMonitor` has found about the quorum and this server's clock.
+    let clusterRisks = Live<[DaemonReport.Finding]>([])
 
     /// The findings for which the status has no key of its own.
     var machineFindings: [DaemonReport.Finding] {
         let elections: String? = ServerStatus.warning(aboutElections: self.directory.recentElections)
-        return (elections.map { [DaemonReport.Finding(ReportedFinding.leadership, $0)] } ?? [])
+        let leadership: [DaemonReport.Finding] = elections.map { [DaemonReport.Finding(ReportedFinding.leadership, $0)] } ?? []
+        return self.restartRisks.current + self.clusterRisks.current + leadership
             + MachineFindings.current(routes: self.nodeDevice?.rows ?? [], budget: self.budget, certificates: self.certificates)
+    }
+
+    func voters() async -> QuorumWatch.Voters? {
+        QuorumWatch.Voters(
+            await self.cluster.view(), own: self.directory.name, isWaived: self.clusterSettings.current.waivesRedundancy)
     }
 
     func report() async -> DaemonReport {

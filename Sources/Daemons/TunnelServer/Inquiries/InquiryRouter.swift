@@ -1,6 +1,7 @@
 import AdminModel
 import Daemon
 import NIOCore
+import Settings
 import TunnelTransport
 import TunnelWire
 
@@ -14,7 +15,8 @@ final class InquiryRouter: Sendable {
     init(_ shared: SharedState, sessions: [NIOLoopBound<SessionTable>], configuration: String) {
         self.shared = shared
         self.sessions = sessions
-        self.desk = InquiryDesk(configuration: configuration, logger: shared.logger)
+        self.desk = InquiryDesk(
+            configuration: configuration, needs: FirewallNeeds(shared.settings.current), logger: shared.logger)
     }
 
     func ask(_ request: InquiryRequest) async throws(AdminError) -> InquiryAnswer {

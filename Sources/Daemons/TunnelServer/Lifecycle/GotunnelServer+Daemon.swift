@@ -1,3 +1,4 @@
+import Addresses
 import AdminModel
 import ClusterAPI
 import Daemon
@@ -6,12 +7,22 @@ import Observability
 import Settings
 import Synchronization
 import Systemd
+import TunnelWire
 
 /// What the program around a server needs: status for systemd, the admin API and metrics.
 extension GotunnelServer: DaemonService {
     package var admin: any AdminSource { ServerAdmin(self) }
 
     package var certificates: CertificateWatch { self.reloader.certificates }
+
+    package var restartRisks: Live<[DaemonReport.Finding]> { self.fleet.reporter.restartRisks }
+
+    package func dialledNames() async -> [String] {
+        let peers: [MemberView] = self.shared.directory.otherServers.map(\.member).filter { $0.state == .alive }
+        return peers.compactMap(\.addresses.first?.host).filter { IPAddress($0) == nil }
+    }
+
+    package var heartbeatInterval: Duration { .seconds(1) }
 
     package func reload() async throws -> [String] { try await self.reloader.reload() }
 

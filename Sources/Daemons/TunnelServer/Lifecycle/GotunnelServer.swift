@@ -135,7 +135,7 @@ package final class GotunnelServer: Service {
             reporter: ServerReporter(
                 directory: shared.directory, admission: shared.admission, services: shared.services,
                 clusterSettings: shared.clusterSettings, nodeDevice: shared.nodeDevice, budget: shared.budget,
-                certificates: self.reloader.certificates, split: shared.split, loops: loops))
+                certificates: self.reloader.certificates, split: shared.split, loops: loops, cluster: engine))
         self.pinger = pinger
         self.kubernetes = KubernetesSync(
             table: shared.routing, metrics: shared.egressMetrics, stateDirectory: settings.stateDirectory, logger: shared.logger)

@@ -16,7 +16,7 @@ import TunnelWire
 /// Reads the configuration again and applies what can change without a restart. An invalid file changes nothing.
 final class Reloader: Sendable {
     let certificates: CertificateWatch
-    private let path: String
+    let path: String
     private let configEnvironment: ConfigEnvironment
     private let settings: Live<ServerSettings>
     private let budget: MemoryBudget

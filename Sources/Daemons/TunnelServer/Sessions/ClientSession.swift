@@ -70,6 +70,9 @@ final class ClientSession: SessionDelegate {
     /// What the client has reported of its direct links since the last sample.
     private var direct = WorkerHistory.Traffic()
     private var report = DaemonReport()
+    private var clock: RemoteClock?
+    /// Whether another server forwards its last link.
+    private var isForwarded = false
     /// After a handoff: until when relayed streams wait for the client to resume.
     private var awaitedUntil: Instant?
     var onEnd: (ClientSession, SessionEnd) -> Void = { _, _ in }
@@ -175,6 +178,11 @@ final class ClientSession: SessionDelegate {
         link.details.toWorker = measurements.sent
         link.details.fromWorker = measurements.received
         link.details.report = self.report
+        if let lead = self.clock?.lead(over: Timestamp.now().milliseconds, now: BootClock.now) {
+            let finding: DaemonReport.Finding = RemoteClock.finding(lead: lead, over: self.dependencies.directory.name)
+            link.details.report = DaemonReport(findings: [finding] + self.report.findings, paths: self.report.paths)
+        }
+        link.details.isForwarded = self.isForwarded
         return SessionSample(
             name: self.name, version: self.software, address: self.address,
             traffic: direct
@@ -210,6 +218,7 @@ final class ClientSession: SessionDelegate {
         self.address = peer.address
         self.software = peer.hello.software
         self.linkedSince = peer.since
+        self.isForwarded = peer.isForwarded
         self.tokenID = peer.token?.id
         self.key = peer.token?.key
         self.certificate = peer.certificate
@@ -349,6 +358,7 @@ final class ClientSession: SessionDelegate {
 
     private func received(_ frame: WorkerReport) {
         self.report = frame.report.shifted(from: frame.time, to: Timestamp.now().milliseconds)
+        self.clock = RemoteClock(time: frame.time, readAt: BootClock.now)
         self.direct = self.direct + WorkerHistory.Traffic(received: frame.directSent, sent: frame.directReceived)
         self.onChange(self)
     }

@@ -49,7 +49,8 @@ final class ServerList: Sendable {
         let servers: [PeerServer] = peers.servers.map { server in
             PeerServer(name: server.name, addresses: ([onLAN[server.name]].compactMap(\.self) + server.addresses).distinct)
         }
-        return Peers(version: peers.version, servers: servers, isComplete: peers.isComplete)
+        return Peers(
+            version: peers.version, servers: servers, isComplete: peers.isComplete, waivesRedundancy: peers.waivesRedundancy)
     }
 
     func announce(nextPort: UInt16) {
@@ -77,14 +78,16 @@ final class ServerList: Sendable {
     /// Returns whether the list has changed.
     /// - Parameter onLAN: of the servers that are up. One that is down keeps the address that it had.
     func replace(with servers: [PeerServer], onLAN: [ServerName: PeerAddress] = [:], isComplete: Bool) -> Bool {
-        self.announced.withLock { announced in
-            let next = Peers(version: announced.peers.version + 1, servers: servers, isComplete: isComplete)
+        let isWaived: Bool = self.clusterSettings.current.waivesRedundancy
+        return self.announced.withLock { announced in
+            let next = Peers(
+                version: announced.peers.version + 1, servers: servers, isComplete: isComplete, waivesRedundancy: isWaived)
             let onLAN: [ServerName: PeerAddress] = announced.onLAN.merging(onLAN) { $1 }.filter { name, _ in
                 servers.contains { $0.name == name }
             }
             guard
                 announced.peers.servers != next.servers || announced.peers.isComplete != next.isComplete
-                    || announced.onLAN != onLAN
+                    || announced.peers.waivesRedundancy != isWaived || announced.onLAN != onLAN
             else { return false }
             announced = (next, onLAN)
             return true

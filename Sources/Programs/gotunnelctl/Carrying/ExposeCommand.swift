@@ -91,7 +91,9 @@ extension ExposureRequest {
         }
         let isLocal: Bool = addresses.values.allSatisfy { IPAddress($0)?.isLoopback ?? false }
         return "It listens on \(places.joined(separator: " and "))."
-            + (isLocal ? " To open it to other machines, see bind and allow_from in docs/ports.md." : "")
+            + (isLocal
+                ? " To open it to other machines, see bind and allow_from in docs/ports.md."
+                : " gotunnel opens no firewall for it; gotunnelctl doctor --nodes on a controller says if one is in the way.")
     }
 }
 

@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import Daemon
 import Provisioning
 import Settings
 import Support
@@ -32,7 +33,7 @@ package struct BugReport: Sendable {
             Self.addFiles(of: configuration, to: &bundle)
             let sockets: [String?] = [configuration.settings?.server?.admin.socket, configuration.settings?.client?.admin.socket]
             for socket in sockets.compactMap(\.self) { await self.addDaemon(at: socket, to: &bundle) }
-            if let unit = UnitProbe.name(ofUnitReading: configuration.path) {
+            if let unit = SystemdUnit(reading: configuration.path)?.name {
                 bundle.add("journal of \(unit), newest first", await self.journal(of: unit))
             }
         }

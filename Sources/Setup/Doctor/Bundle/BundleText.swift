@@ -67,10 +67,16 @@ extension DoctorReport {
         return DoctorReport(
             self.daemons.map { section in
                 var section: Section = section
-                section.checks = section.checks.map {
-                    Finding(
-                        $0.check, $0.status, about: $0.subject.map(text.shareable), text.shareable($0.message),
-                        remedy: $0.remedy.map(text.shareable))
+                section.checks = section.checks.map { finding in
+                    let isFatal: Bool = finding.check == .configuration && finding.status == .fault
+                    let advice =
+                        "its daemon will not start again until gotunnelctl config check passes on \(section.name ?? "that machine")"
+                    let message: String = text.shareable(finding.message)
+                    var shared = Finding(
+                        finding.check, finding.status, about: finding.subject.map(text.shareable), message,
+                        remedy: isFatal ? advice : finding.remedy.map(text.shareable))
+                    shared.cause = finding.cause.map(text.shareable)
+                    return shared
                 }
                 return section
             })

@@ -1,4 +1,5 @@
 import AdminModel
+import Daemon
 import Settings
 import Support
 
@@ -27,7 +28,7 @@ enum DaemonDiagnosis {
     static func daemon(
         _ facts: DaemonFacts, isCutOff: Bool = false, version: String = Version.current, build: String? = Version.build
     ) -> Finding {
-        let unit = UnitProbe.name(ofUnitReading: facts.config)
+        let unit = SystemdUnit(reading: facts.config)
         switch facts.state {
         case .stopped:
             let remedy =
@@ -65,25 +66,15 @@ enum DaemonDiagnosis {
 
     /// A daemon that is stopped has this in the remedy of its fault.
     static func boot(_ facts: DaemonFacts) -> [Finding] {
-        guard !facts.isStopped, let obstacle = facts.unitObstacle, let unit = UnitProbe.name(ofUnitReading: facts.config) else {
+        guard !facts.isStopped, let obstacle = facts.unitObstacle, let unit = SystemdUnit(reading: facts.config) else {
             return []
         }
-        let message: String =
-            switch obstacle {
-            case .disabled: "\(unit) is not enabled, so it will not start at boot"
-            case .masked: "\(unit) is masked, so it will not start again"
-            }
-        return [Finding(.daemon, .warning, message, remedy: "run \(Self.unmasking(unit, obstacle))systemctl enable \(unit)")]
+        return [Finding(.daemon, .warning, unit.describe(obstacle), remedy: "run \(unit.command(toEnableDespite: obstacle))")]
     }
 
-    private static func start(_ unit: String, despite obstacle: DaemonFacts.UnitObstacle?) -> String {
-        let command: String = obstacle.map { "\(Self.unmasking(unit, $0))systemctl enable --now" } ?? "systemctl start"
-        return "run \(command) \(unit); if that fails, see journalctl -u \(unit)"
-    }
-
-    private static func unmasking(_ unit: String, _ obstacle: DaemonFacts.UnitObstacle) -> String {
-        guard case .masked(let untilBoot) = obstacle else { return "" }
-        return "systemctl unmask \(untilBoot ? "--runtime " : "")\(unit) && "
+    private static func start(_ unit: SystemdUnit, despite obstacle: SystemdUnit.Obstacle?) -> String {
+        let command: String = obstacle.map { unit.command(toEnableDespite: $0, starting: true) } ?? "systemctl start \(unit.name)"
+        return "run \(command); if that fails, see journalctl -u \(unit.name)"
     }
 
     /// - Parameter failures: why doctor's own connection to a target has failed, by its address.

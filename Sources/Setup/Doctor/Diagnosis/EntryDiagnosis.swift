@@ -17,6 +17,16 @@ enum EntryDiagnosis {
         return groups.isEmpty ? [] : [Finding(.nodes, .ok, about: "interfaces", groups.joined(separator: "; "))]
     }
 
+    /// A machine that is no Node yet has no such interfaces, and needs no forwarding.
+    static func forwarding(isOffOn unforwarded: Set<String>, among podInterfaces: [String]) -> [Finding] {
+        guard !podInterfaces.isEmpty, podInterfaces.allSatisfy(unforwarded.contains) else { return [] }
+        return [
+            Finding(
+                .nodes, .fault, about: "net.ipv4.ip_forward", "is 0, so no pod of this Node reaches another Node's",
+                remedy: "run \"sysctl -w net.ipv4.ip_forward=1\", and keep that in /etc/sysctl.d")
+        ]
+    }
+
     static func findings(_ ports: [OpenOverlayPort]) -> [Finding] {
         ports.map { open in
             Finding(

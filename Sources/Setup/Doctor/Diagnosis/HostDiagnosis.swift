@@ -1,4 +1,5 @@
 import AdminModel
+import Daemon
 import Support
 
 /// The checks `congestion`, `offload`, `limits` and `expiry`.
@@ -6,7 +7,6 @@ enum HostDiagnosis {
     /// The daemons accept no connections when only this many descriptors are left.
     private static let descriptorReserve = 32
     private static let lowDescriptorLimit = 4_096
-    private static let lowDiskBytes = 1 << 20
     private static let expiryNotice = 30 * 86_400.0
 
     /// - Parameter inUse: what the running daemon reports.
@@ -49,7 +49,7 @@ enum HostDiagnosis {
     static func limits(daemon: DaemonFacts, host: HostFacts, clientLimit: Int?, stateDirectory: String) -> [Finding] {
         var findings = [
             host.conntrack.flatMap { Self.usage($0, of: "conntrack entries", "raise the sysctl net.netfilter.nf_conntrack_max") },
-            host.freeBytes.flatMap { Self.disk(freeBytes: $0, directory: stateDirectory) },
+            host.disk.flatMap { Self.disk($0, of: daemon, directory: stateDirectory) },
         ]
         guard let process = daemon.status?.process else {
             return findings.compactMap(\.self) + [Finding(.limits, .skipped, daemon.absence)]
@@ -89,11 +89,17 @@ enum HostDiagnosis {
         "\(HumanText.bytes(process.memoryBytes)) of \(HumanText.bytes(process.memoryBudgetBytes)) for buffers"
     }
 
-    private static func disk(freeBytes: Int, directory: String) -> Finding? {
-        guard freeBytes < Self.lowDiskBytes else { return nil }
+    private static func disk(_ disk: StateDisk, of daemon: DaemonFacts, directory: String) -> Finding? {
+        if disk.isReadOnly {
+            // A client that starts on a read-only file system keeps its state in memory.
+            let needsDisk: Bool = daemon.role == .server || daemon.client.map { !($0.stateInMemory ?? false) } ?? false
+            let remedy = "see dmesg for errors of the disk, and mount it writable again"
+            return needsDisk ? Finding(.limits, .fault, about: directory, "the disk is read-only", remedy: remedy) : nil
+        }
+        guard disk.isNearlyFull else { return nil }
         return Finding(
-            .limits, freeBytes == 0 ? .fault : .warning, about: directory, "the disk has \(HumanText.bytes(freeBytes)) left",
-            remedy: "free some space, or state cannot be saved")
+            .limits, disk.freeBytes == 0 ? .fault : .warning, about: directory,
+            "the disk has \(HumanText.bytes(disk.freeBytes)) left", remedy: "free some space, or state cannot be saved")
     }
 
     /// - Parameter isComplete: false if the credentials could not be read.

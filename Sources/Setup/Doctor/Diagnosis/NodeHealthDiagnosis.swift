@@ -100,7 +100,8 @@ enum NodeHealthDiagnosis {
     }
 
     private static func examine(_ health: NodeHealth) -> String {
-        health.route != nil || health.node.isControlPlane
+        if health.isAskedToo { return "see its other findings, or run sudo gotunnelctl doctor there" }
+        return health.route != nil || health.node.isControlPlane
             ? "run gotunnelctl doctor \(health.node.name)"
             : "it is reached without the tunnel: see whether it is up, and this machine's route to it; behind NAT, it must join as a worker"
     }
@@ -172,7 +173,9 @@ enum NodeHealthDiagnosis {
         // Only a worker's doctor examines its own kubelet.
         let remedy: String =
             health.route == nil ? "see whether it runs there, and listens at the InternalIP" : Self.examine(health)
-        return Problem(message: "its kubelet does not answer (\(reason))", remedy: remedy, lead: Self.kubeletLead(health))
+        var lead: Lead? = Self.kubeletLead(health)
+        lead?.remedyIfNothingListens = "start the kubelet there, or the agent of k3s or RKE2"
+        return Problem(message: "its kubelet does not answer (\(reason))", remedy: remedy, lead: lead)
     }
 
     private static func flannelRemedy(_ health: NodeHealth) -> String {

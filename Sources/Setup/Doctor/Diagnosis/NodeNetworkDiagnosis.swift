@@ -125,7 +125,8 @@ enum NodeNetworkDiagnosis {
             // Calico refuses packets that the tunnel has given another source.
             let isCarried: Bool = name.hasPrefix("flannel.")
             let consequence: String =
-                isCarried ? "so machines before version 0.7.0 send to it unencrypted" : "so its pods are cut off"
+                isCarried
+                ? "so machines before version 0.7.0 send to it unencrypted" : "so other Nodes may refuse its pods' packets"
             return Finding(
                 .nodes, isCarried ? .warning : .fault, about: name,
                 "sends from \(source), not from the Node's InternalIP\(expected.map { " \($0)" } ?? ""), \(consequence)",

@@ -79,8 +79,13 @@ enum QuorumDiagnosis {
         }
         // The findings about the lost votes have the remedy.
         guard able.count == total else { return Finding(.quorum, .warning, "\(leader) leads, \(tally)") }
-        guard total != 2 else {
-            return Finding(.quorum, .warning, "\(leader) leads, but 2 voters tolerate no failure", remedy: "add a third server")
+        if let risk = status.findings?.first(where: { $0.risk == .quorum }), total != 2 {
+            return Finding(.quorum, .warning, "\(leader) leads, but the quorum \(risk.message)")
+        }
+        guard total != 2 || status.redundancyWaived ?? false else {
+            return Finding(
+                .quorum, .warning, "\(leader) leads, but 2 voters tolerate no failure",
+                remedy: "add a third server, or set require_redundancy: false in the cluster settings")
         }
         return Finding(.quorum, .ok, "\(leader) leads, \(tally)")
     }

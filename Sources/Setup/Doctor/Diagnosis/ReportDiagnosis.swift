@@ -18,9 +18,13 @@ enum ReportDiagnosis {
         guard let status = daemon.server else { return [] }
         // This server's own count is in the check `quorum`, and the others have seen the same elections.
         let hasElections: Bool = ServerStatus.warning(aboutElections: status.recentElections ?? 0) != nil
+        // With fewer than three voters that run, the check `quorum` says what the leader reports.
+        let hasThree: Bool = status.peers.count { $0.state == .alive && status.voters.contains($0.name) } >= 2
         return status.peers.flatMap { peer in
-            Self.findings(
-                peer.findings?.filter { !(hasElections && $0.subject == ReportedFinding.leadership) }, of: peer.name, .peers)
+            let news: [ReportedFinding]? = peer.findings?.filter {
+                !(hasElections && $0.subject == ReportedFinding.leadership) && (hasThree || $0.risk != .quorum)
+            }
+            return Self.findings(news, of: peer.name, .peers)
         }.limited()
     }
 
@@ -45,6 +49,10 @@ enum ReportDiagnosis {
     }
 
     private static func findings(_ reported: [ReportedFinding]?, of machine: String, _ check: Finding.Check) -> [Finding] {
-        (reported ?? []).map { Finding(check, .warning, about: machine, $0.text) }
+        (reported ?? []).map { reported in
+            var finding = Finding(check, .warning, about: machine, reported.text)
+            finding.risk = reported.risk
+            return finding
+        }
     }
 }

@@ -13,6 +13,8 @@ struct ServerDiagnosis {
     var names: [HostPort: Set<String>] = [:]
     /// `server.addr` of this machine's server.
     var listener: HostPort?
+    /// A client's, if it runs.
+    var redundancy: RedundancyStatus?
     /// Seconds. Invitations last an hour, and certificates and Kubernetes tokens are valid from about when they are issued.
     private static let clockTolerance = (warning: 2.0, fault: 60.0)
 
@@ -39,7 +41,19 @@ struct ServerDiagnosis {
     var findings: [Finding] {
         var needed: ServerDiagnosis = self
         needed.servers = self.servers.filter { self.excuse(for: $0) == nil }
-        return needed.findings(besides: self.servers.compactMap(self.excuse))
+        return needed.findings(besides: self.servers.compactMap(self.excuse) + self.dependence)
+    }
+
+    /// A dialled worker has no other finding about the controllers.
+    var dependence: [Finding] {
+        guard let redundancy else { return [] }
+        let direct: String = redundancy.controllers.joined(separator: ", ")
+        return switch redundancy.state {
+        case .redundant: [Finding(.port, .ok, about: "redundancy", "reaches \(direct) without another controller's help")]
+        case .dependent: [Finding(.port, .warning, about: "redundancy", redundancy.reason ?? "")]
+        case .pending: [Finding(.port, .skipped, about: "redundancy", "it is still dialling a second controller")]
+        case .waived, .unchecked: []
+        }
     }
 
     /// Whether no packet leaves this machine for any other server.
@@ -69,6 +83,9 @@ struct ServerDiagnosis {
         // A server may have one address for its LAN and one for the outside.
         if let names = self.names[address], names.isSubset(of: reached) {
             return Finding(.port, .skipped, about: "\(address)", "no answer, but its server answers at another address")
+        }
+        if self.redundancy?.state == .waived {
+            return Finding(.port, .skipped, about: "\(address)", "no answer, but the cluster settings require no redundancy")
         }
         guard server.target.kind == .unlisted else { return nil }
         return Finding(.port, .skipped, about: "\(address)", "no answer, but the cluster does not list this address")

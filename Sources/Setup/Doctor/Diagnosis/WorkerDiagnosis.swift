@@ -81,6 +81,7 @@ enum WorkerDiagnosis {
         let remedy = "start the kubelet, or correct client.kubernetes.kubelet"
         return switch facts.kubeletOutcome {
         case .connected: Finding(.kubelet, .ok, about: subject, "answers")
+        case .unreachable(let reason) where facts.isNode: Finding(.kubelet, .fault, about: subject, reason, remedy: remedy)
         case .unreachable(let reason):
             Finding(.kubelet, .warning, about: subject, "\(reason), which is normal before the machine is a Node", remedy: remedy)
         case .handshakeFailed(let reason):

@@ -1,7 +1,7 @@
 import Addresses
-import Provisioning
+import Settings
 
-/// The checks `workloads` and `firewall`.
+/// The check `workloads`.
 struct WorkloadDiagnosis {
     var neighbours: NeighbourFacts
     var needs: FirewallNeeds
@@ -13,24 +13,6 @@ struct WorkloadDiagnosis {
     var unrouted: [CIDR] = []
     /// False where `NodeHealthDiagnosis` reports on the pods of each Node.
     var triesRemotePod: Bool = true
-
-    private static let sync = "run gotunnelctl firewall-sync"
-
-    var firewall: [Finding] {
-        self.neighbours.firewalls.map { firewall in
-            firewall.isPrepared
-                ? Finding(.firewall, .ok, about: firewall.name, "accepts \(self.needs.summary)")
-                : Finding(
-                    .firewall, .warning, about: firewall.name, "lacks gotunnel's rules for \(self.needs.summary)",
-                    remedy: Self.sync)
-        }
-            + self.neighbours.blocks.map { Finding(.firewall, .warning, "the \($0.message)", remedy: $0.remedy) }
-            + self.neighbours.conflictingRules.map {
-                Finding(
-                    .firewall, .warning, about: "ip rule \($0)", "another program's routing rule collides with interception",
-                    remedy: "choose another mark or route_table under kubernetes")
-            }.limited()
-    }
 
     /// - Parameter facts: nil if no pod runs here.
     func workloads(_ facts: WorkloadFacts?) -> [Finding] {
@@ -90,7 +72,7 @@ struct WorkloadDiagnosis {
     /// The likeliest first.
     private func cause(mayBeUnrouted: Bool) -> String {
         if let firewall = self.neighbours.firewalls.first(where: { !$0.isPrepared }) {
-            return "the firewall \(firewall.name) is active and lacks gotunnel's rules: \(Self.sync)"
+            return "the firewall \(firewall.name) is active and lacks gotunnel's rules: \(FirewallDiagnosis.sync)"
         }
         if mayBeUnrouted, let range = self.unrouted.first {
             return "the pods in \(range) are out of this host's reach, and it may be among them: see the check pods"

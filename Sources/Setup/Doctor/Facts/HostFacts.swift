@@ -1,3 +1,5 @@
+import Daemon
+
 /// The kernel's settings and resources. A value is nil or empty if it cannot be read.
 struct HostFacts: Sendable {
     struct Usage: Sendable {
@@ -12,6 +14,5 @@ struct HostFacts: Sendable {
     /// The daemon's soft RLIMIT_NOFILE.
     var descriptorLimit: Int?
     var conntrack: Usage?
-    /// On the file system of the state directory.
-    var freeBytes: Int?
+    var disk: StateDisk?
 }

@@ -92,6 +92,8 @@ struct WorkerFacts: Sendable {
     var kernelLacks: [String] = []
     var kubelet: HostPort
     var kubeletOutcome: TLSOutcome
+    /// A CNI has set this machine up, so a kubelet has run on it.
+    var isNode: Bool = false
     /// The intercepted addresses to which this machine has no route, as for lack of their address family.
     var unrouted: Set<String> = []
 }

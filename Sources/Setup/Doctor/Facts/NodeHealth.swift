@@ -30,6 +30,8 @@ struct NodeHealth: Sendable {
     var kubelet: TLSOutcome?
     var pods: [WorkloadFacts.Attempt] = []
     var ipv6 = IPv6()
+    /// The report is about this Node alone, and has its own diagnosis.
+    var isAskedToo: Bool = false
     /// The first of the pods from which its pods were tried; nil for this host.
     var sourcePod: PodNamespace?
 

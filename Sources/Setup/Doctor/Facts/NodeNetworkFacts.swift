@@ -1,12 +1,15 @@
 import Addresses
 import AdminModel
 import Provisioning
+import Settings
 
 /// The node network as this machine's daemon and kernel see it.
 struct NodeNetworkFacts: Sendable {
     /// k3s has flannel built in, so there is no DaemonSet for it.
     var isK3s: Bool = false
-    var isForwarding = true
+    /// The interfaces whose packets the kernel does not forward.
+    var unforwarded: Set<String> = []
+    var isForwarding: Bool { !self.unforwarded.contains(NodeNetworkSettings.interface) }
     /// The daemon's rows of that kind.
     var routes: [RouteRow] = []
     /// Why they are unknown; nil if they are known.

@@ -34,8 +34,12 @@ struct NeighbourFacts: Sendable {
 
     /// The active ones of ufw and firewalld.
     var firewalls: [Firewall] = []
-    /// Hand-written rules that block the daemon's port.
+    /// What blocks the daemon's traffic, apart from those of them that are not prepared.
     var blocks: [PlainFirewall.Block] = []
+    /// What blocks a controller's mapped ports.
+    var closedPorts: [PlainFirewall.Block] = []
+    /// False if this user may not read the kernel's rules.
+    var isReadable: Bool = true
     /// Other programs' routing rules that collide with gotunnel's.
     var conflictingRules: [String] = []
     var isForwarding = true

@@ -12,6 +12,8 @@ struct EgressProbe {
     var timeout: Duration
     /// Otherwise the kubelets get twelve timeouts in all.
     var triesEveryNode: Bool = false
+    /// Chooses the Nodes whose kubelet is tried.
+    var isWanted: @Sendable (Node) -> Bool = { _ in true }
 
     private static let concurrentKubelets = 64
 
@@ -30,7 +32,7 @@ struct EgressProbe {
         facts.apiservers = watcher?.withView { $0.apiserverAddresses(publicHosts: []) } ?? []
         if facts.isDirect ? isRunning : socket != nil && facts.obstacle == nil, case .nodes(let nodes)? = facts.cluster {
             facts.kubelets = await self.kubelets(
-                of: nodes, socket: socket, byName: !facts.isDirect && facts.apiserver?.dialsByName != false)
+                of: nodes.filter(self.isWanted), socket: socket, byName: !facts.isDirect && facts.apiserver?.dialsByName != false)
         }
         return facts
     }

@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import Daemon
 import Glibc
 import Settings
 import Support
@@ -9,7 +10,7 @@ enum HostProbe {
     static func daemon(_ role: Role, config: String, socket: String, timeout: Duration) async -> DaemonFacts {
         DaemonFacts(
             role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout),
-            unitObstacle: await UnitProbe.obstacle(ofUnitReading: config, timeout: timeout))
+            unitObstacle: await SystemdUnit(reading: config)?.obstacle(timeout: timeout))
     }
 
     /// Whether this user may not read the file, or not ask its daemon. The checks could then only mislead.
@@ -49,15 +50,13 @@ enum HostProbe {
     static func host(pid: Int32?, stateDirectory: String) -> HostFacts {
         func sysctl(_ name: String) -> [String] { Self.words(of: "/proc/sys/net/\(name)") }
         let conntrack = ["count", "max"].flatMap { sysctl("netfilter/nf_conntrack_\($0)") }.compactMap { Int($0) }
-        var disk = statvfs()
         return HostFacts(
             defaultCongestionControl: sysctl("ipv4/tcp_congestion_control").first,
             allowedCongestionControl: sysctl("ipv4/tcp_allowed_congestion_control"),
             availableCongestionControl: sysctl("ipv4/tcp_available_congestion_control"),
             descriptorLimit: pid.flatMap(Self.descriptorLimit),
             conntrack: conntrack.count == 2 ? .init(used: conntrack[0], limit: conntrack[1]) : nil,
-            freeBytes: statvfs(stateDirectory, &disk) == 0 && disk.f_blocks > 0
-                ? Int(clamping: disk.f_bavail &* disk.f_frsize) : nil)
+            disk: StateDisk(stateDirectory))
     }
 
     private static func descriptorLimit(of pid: Int32) -> Int? {

@@ -1,28 +1,40 @@
+import Addresses
+import AdminClient
+import AdminModel
 import Foundation
 import Intercept
 import Netlink
 import Provisioning
 import Settings
 
-/// Looks at the host's firewalls, routing rules, sysctls and CNI. It needs root.
-enum NeighbourProbe {
-    /// - Parameter wider: rules for these are as good.
-    static func facts(
-        role: Role, needs: FirewallNeeds, or wider: FirewallNeeds, intercept: InterceptSettings?
-    ) async -> NeighbourFacts {
+/// Looks at the host's firewalls, routing rules, sysctls and CNI.
+struct NeighbourProbe {
+    let role: Role
+    let needs: FirewallNeeds
+    /// Rules for these are as good.
+    let wider: FirewallNeeds
+    let mappedPorts: [PlainFirewall.MappedPort]
+    let intercept: InterceptSettings?
+    let isRoot: Bool
+
+    /// A range of exposures may have any number.
+    private static let mappedPortLimit: Int = 1_000
+
+    /// - Parameter listing: nil if this user may not read it.
+    func facts(_ listing: FirewallListing?) async -> NeighbourFacts {
         var facts = NeighbourFacts()
-        for firewall in HostFirewalls.all(for: role) where needs != FirewallNeeds() {
-            guard await firewall.isActive() else { continue }
-            // A firewall that cannot be asked is reported as not prepared.
-            var isPrepared: Bool = (try? await firewall.accepts(wider)) ?? false
-            if !isPrepared, needs != wider { isPrepared = (try? await firewall.accepts(needs)) == true }
-            facts.firewalls.append(.init(name: firewall.name, isPrepared: isPrepared))
+        if let listing {
+            let uplink: String? = HostNetworks.defaultInterface
+            facts.firewalls = await self.managers(listing)
+            facts.blocks = PlainFirewall.blocks(of: self.needs, uplink: uplink, in: listing)
+            // The finding about a firewall that lacks gotunnel's rules covers what it blocks.
+            let isPrepared: Bool = facts.firewalls.allSatisfy(\.isPrepared)
+            facts.blocks.removeAll { $0.isManaged && (!isPrepared || !$0.rule.isPort) }
+            facts.closedPorts = PlainFirewall.blocks(of: self.mappedPorts, uplink: uplink, in: listing)
+        } else {
+            facts.isReadable = self.needs == FirewallNeeds() && self.mappedPorts.isEmpty
         }
-        // No packet can be sent to the port from outside, so its rules are read. A trace finds all others.
-        if facts.firewalls.isEmpty {
-            facts.blocks = await PlainFirewall.blocks(of: FirewallNeeds(port: needs.port), uplink: HostNetworks.defaultInterface)
-        }
-        guard let intercept, intercept.isEnabled || needs.nodeNetwork != nil else { return facts }
+        guard let intercept, intercept.isEnabled || self.needs.nodeNetwork != nil else { return facts }
         // What this user cannot read gives no finding.
         if intercept.isEnabled { facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? [] }
         let forwarding: String = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward") ?? ""
@@ -31,5 +43,40 @@ enum NeighbourProbe {
         let files = (try? FileManager.default.contentsOfDirectory(atPath: "/etc/cni/net.d")) ?? []
         facts.cni = files.filter { file in [".conf", ".conflist", ".json"].contains(where: file.hasSuffix) }.min()
         return facts
+    }
+
+    /// Root also compares the saved rules, which count after a reboot.
+    private func managers(_ listing: FirewallListing) async -> [NeighbourFacts.Firewall] {
+        var found: [NeighbourFacts.Firewall] = []
+        for firewall in HostFirewalls.all(for: self.role) where self.needs != FirewallNeeds() {
+            guard self.isRoot ? await firewall.isActive() : firewall.isActive(in: listing) else { continue }
+            // A firewall that cannot be asked is reported as not prepared.
+            var isPrepared: Bool =
+                self.isRoot ? (try? await firewall.accepts(self.wider)) ?? false : firewall.hasRules(for: self.needs, in: listing)
+            if self.isRoot, !isPrepared, self.needs != self.wider {
+                isPrepared = (try? await firewall.accepts(self.needs)) ?? false
+            }
+            found.append(.init(name: firewall.name, isPrepared: isPrepared))
+        }
+        return found
+    }
+
+    /// The mapped ports at which a running server listens for other machines. `FilterTable` knows only the rules for IPv4.
+    /// - Parameter bind: `server.exposures.bind`.
+    static func mappedPorts(of daemon: DaemonFacts, bind: String, timeout: Duration) async -> [PlainFirewall.MappedPort] {
+        let admin = AdminClient(socket: daemon.socket, timeout: timeout)
+        // The check `workers` reports a server that does not list them.
+        guard daemon.server != nil, let answer = try? await admin.list("exposures", ListQuery()),
+            let rows: [ExposureRow] = try? AdminClient.decode(answer.body)
+        else { return [] }
+        let ports: [PlainFirewall.MappedPort] = rows.compactMap { row in
+            guard let port = row.port, let address = IPAddress(row.bind ?? bind), !address.isLoopback,
+                address.isAny || !address.isIPv6
+            else { return nil }
+            return PlainFirewall.MappedPort(
+                port, row.protocol == nil ? .tcp : .udp, at: address.isAny ? nil : address,
+                isForEveryone: row.allowFrom == nil && (address.isAny || address.isPublicIPv4))
+        }
+        return Array(ports.sorted { $0.number < $1.number }.prefix(Self.mappedPortLimit))
     }
 }

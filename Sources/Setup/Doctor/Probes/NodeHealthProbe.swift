@@ -11,6 +11,8 @@ struct NodeHealthProbe: Sendable {
     let routes: [RouteRow]
     let scope: NodeScope
     let timeout: Duration
+    /// The name of the one Node to try.
+    var only: String?
 
     private static let concurrentNodes: Int = 64
     /// A NetworkPolicy may also isolate the pod that asks.
@@ -25,6 +27,13 @@ struct NodeHealthProbe: Sendable {
             let route: RouteRow? =
                 routes[.client(node.name)] ?? unowned.first { $0.destination == node.internalIPv4?.description }
             return NodeHealth(node: node, route: route, kubelet: kubelets[node.name] ?? nil)
+        }
+        if let only {
+            return all.filter { $0.node.name == only }.map { health in
+                var health: NodeHealth = health
+                health.isAskedToo = true
+                return health
+            }
         }
         guard !self.scope.isComplete else { return all }
         let rank = { (health: NodeHealth) -> Int in !health.hasKubelet ? 0 : health.route != nil ? 1 : 2 }

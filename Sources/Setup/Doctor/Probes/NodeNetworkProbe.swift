@@ -29,10 +29,13 @@ struct NodeNetworkProbe {
             facts.absence = "\(error)"
         }
         // What this user cannot read gives no finding.
-        for interface in (try? Interface.all()) ?? [] { facts.overlays[interface.name] = interface.vxlanSource }
+        for interface in (try? Interface.all()) ?? [] {
+            facts.overlays[interface.name] = interface.vxlanSource
+            // The units hide /proc/sys from a daemon.
+            if interface.value(of: .forwarding) == 0 { facts.unforwarded.insert(interface.name) }
+        }
         facts.hiddenRouters = (try? Self.hiddenRouters()) ?? []
         facts.isK3s = access("/var/lib/rancher/k3s/agent", F_OK) == 0
-        facts.isForwarding = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward")?.first != "0"
         guard self.daemon.role == .client else {
             facts.internalIP =
                 NodeAssignmentFile(directory: self.stateDirectory).load(as: .server)?.assignment.controller?.internalIP

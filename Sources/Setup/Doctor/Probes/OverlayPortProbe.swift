@@ -15,8 +15,8 @@ struct OpenOverlayPort: Sendable {
 /// Looks whether a controller's overlay is open to the internet. Its daemon cannot close that port, as a worker's does: the other
 /// Nodes need it, even those that join while the daemon is down.
 enum OverlayPortProbe {
-    /// Needs root. It reads the rules, because no packet can be sent from outside. `FilterTable` knows only those for IPv4.
-    static func openPorts(_ roles: [InterfaceStatus]) async -> [OpenOverlayPort] {
+    /// The rules are read, because no packet can be sent from outside. `FilterTable` knows only those for IPv4.
+    static func openPorts(_ roles: [InterfaceStatus], in listing: FirewallListing) -> [OpenOverlayPort] {
         // What cannot be read gives no finding.
         guard let interfaces = try? Interface.all(), let addresses = try? HostNetworks.readAddresses() else { return [] }
         func role(of interface: Interface) -> InterfaceRole? {
@@ -32,7 +32,7 @@ enum OverlayPortProbe {
             guard let address = own.filter(\.isPublicIPv4).min(by: { $0.description < $1.description }) else { continue }
             for device in devices {
                 guard let port = device.tunnelPort,
-                    await PlainFirewall.admitsStrangers(toUDPPort: port, at: address, on: interface.name)
+                    PlainFirewall.admitsStrangers(toUDPPort: port, at: address, on: interface.name, in: listing)
                 else {
                     continue
                 }

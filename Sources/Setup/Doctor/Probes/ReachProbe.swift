@@ -75,8 +75,13 @@ struct ReachProbe: Sendable {
     }
 
     func fromWorkers(_ plan: [[Reach]], of fleet: Fleet) async -> [Reach] {
-        let tried: [[Reach]] = await plan.concurrentMap(width: 16) { reaches in
-            guard let sender = reaches.first?.sender else { return [] }
+        let deadline: ContinuousClock.Instant = .now + self.timeout * 12
+        let tried: [[Reach]] = await plan.concurrentMap(width: 32) { reaches in
+            guard var first = reaches.first, let sender = first.sender else { return [] }
+            guard .now < deadline else {
+                first.outcome = Probe.Outcome(.untried, "time ran out")
+                return [first]
+            }
             let probes: [Probe] = reaches.compactMap { Probe(.tcp, to: $0.target) }
             return zip(reaches, await fleet.send(probes, from: sender, waiting: self.timeout)).map { reach, outcome in
                 var reach: Reach = reach

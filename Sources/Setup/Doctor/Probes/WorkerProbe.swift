@@ -18,6 +18,7 @@ struct WorkerProbe {
         async let kubelet = probe.handshake(with: self.settings.kubelet)
         var facts = await WorkerFacts(
             interception: self.interception(probe), kubelet: self.settings.kubelet, kubeletOutcome: kubelet)
+        facts.isNode = self.daemon.hasPodInterfaces
         facts.kernelLacks = self.daemon.client?.kernelLacks ?? []
         if case .routes(let routes) = facts.interception {
             facts.unrouted = Set(routes.map(\.0.destination).filter(Self.lacksRoute))

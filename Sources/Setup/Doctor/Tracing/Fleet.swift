@@ -7,6 +7,9 @@ struct Fleet: Sendable {
     let admin: AdminClient
     let machines: [NodeRow]
 
+    /// Each begins with a handshake at every controller, which limits those from one address.
+    private static let concurrentDiagnoses: Int = 32
+
     init(_ admin: AdminClient) async throws {
         self.admin = admin
         self.machines = try AdminClient.decode(try await admin.list("nodes", ListQuery()).body)
@@ -26,6 +29,15 @@ struct Fleet: Sendable {
 
     func ask(_ machine: String, _ inquiry: Inquiry) async -> InquiryAnswer {
         do { return try await self.admin.inquire(inquiry, of: machine) } catch { return InquiryAnswer(refusal: "\(error)") }
+    }
+
+    /// Asks many machines for their own diagnosis. Those whose turn has not come within the limit are missing from the result.
+    func diagnoses(of machines: [String], within limit: Duration) async -> [String: InquiryAnswer] {
+        let deadline: ContinuousClock.Instant = .now + limit
+        let answers: [(String, InquiryAnswer)?] = await machines.concurrentMap(width: Self.concurrentDiagnoses) { machine in
+            .now < deadline ? (machine, await self.ask(machine, Inquiry(.diagnose))) : nil
+        }
+        return Dictionary(answers.compactMap(\.self)) { first, _ in first }
     }
 
     /// Returns one outcome for each probe.

@@ -31,6 +31,8 @@ struct Lead: Sendable, Equatable {
     ///
     /// A refusal is such a case: it shows that the path works, unless a rule on the way has sent it.
     var suspicion: String?
+    /// The whole remedy if the target itself turns out to refuse the connection.
+    var remedyIfNothingListens: String?
     /// The mark by which this machine intercepts the connection, and which a firewall has to accept.
     var interceptionMark: String?
 

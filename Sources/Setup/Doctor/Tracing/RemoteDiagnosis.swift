@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import AdminModel
 import Support
@@ -5,7 +6,10 @@ import Support
 /// Another machine's own diagnosis, as a section of this controller's report.
 package enum RemoteDiagnosis {
     /// `gotunnelctl doctor NAME`.
-    package static func report(on machine: String, through admin: AdminClient) async throws -> DoctorReport {
+    /// - Parameter configuration: this controller's.
+    package static func report(
+        on machine: String, through admin: AdminClient, under configuration: ConfigurationCheck, timeout: Duration
+    ) async throws -> DoctorReport {
         let fleet: Fleet = try await Fleet(admin)
         // The server also knows a machine by its Node's name, and says so if it does not know it at all.
         let row: NodeRow? = fleet.machine(at: machine.lowercased())
@@ -13,28 +17,16 @@ package enum RemoteDiagnosis {
         var findings: [Finding] = Self.findings(in: answer, of: row?.name ?? machine, unasked: .fault)
         if let row, answer.checks == nil, let worker = try await Self.offlineWorker(row, admin) {
             findings = Self.findings(ofOffline: worker, now: .now())
+        } else if let row, row.role == .worker {
+            // Its daemon cannot enter a pod, but this controller can call one.
+            let seen: [Finding] = await Examination.findings(aboutNode: row, of: fleet, under: configuration, timeout: timeout)
+                .result
+            findings = findings.filter { !$0.repeats(seen) } + seen
         }
         return DoctorReport([Self.section(of: row, named: machine, findings)])
     }
 
-    /// For `doctor --nodes`: the faults and warnings of the machines that it has found at fault.
-    static func sections(atFaultIn traced: TracedFindings, besides own: String, of fleet: Fleet) async -> [DoctorReport.Section] {
-        let causes: [String?] = traced.culprits.map(\.cause)
-        let suspects: [String] = traced.result.filter { $0.status == .fault }.flatMap(\.machines) + traced.culprits.map(\.machine)
-        let names: [String] = suspects.compactMap(fleet.daemon).withoutDuplicates().filter { $0 != own }
-        let rows: [NodeRow] = Array(names.compactMap(fleet.machine).filter { $0.state == .online }.prefix(NodeScope.limit))
-        return await rows.concurrentMap(width: 8) { row in
-            let answer: InquiryAnswer = await fleet.ask(row.name, Inquiry(.diagnose))
-            var news: [Finding] = Self.findings(in: answer, of: row.name, unasked: .skipped)
-            if answer.checks != nil {
-                news.removeAll { [.ok, .skipped].contains($0.status) || causes.contains($0.cause) }
-            }
-            return Self.section(
-                of: row, named: row.name, news.orIfEmpty(Finding(.daemon, .ok, "finds nothing else wrong with itself")))
-        }
-    }
-
-    private static func section(of row: NodeRow?, named name: String, _ findings: [Finding]) -> DoctorReport.Section {
+    static func section(of row: NodeRow?, named name: String, _ findings: [Finding]) -> DoctorReport.Section {
         let role: String? = row.map { $0.role == .controller ? "server" : "client" }
         return DoctorReport.Section(config: "asked from here", role: role, name: row?.name ?? name, checks: findings)
     }
@@ -87,8 +79,11 @@ package enum RemoteDiagnosis {
 }
 
 extension Finding {
-    /// The names and addresses that may stand for the machine that it is about.
-    fileprivate var machines: [String] {
-        [self.machine ?? self.subject, self.lead?.receiver].compactMap(\.self)
+    /// Whether a machine's own finding only repeats what a controller has found out about it.
+    func repeats(_ seen: [Finding]) -> Bool {
+        if let cause, seen.contains(where: { $0.cause == cause }) { return true }
+        // A worker cannot always tell whether it is a Node yet, and so whether its kubelet should run.
+        let lacksKubelet: Bool = seen.contains { $0.status == .fault && $0.lead?.remedyIfNothingListens != nil }
+        return lacksKubelet && self.check == .kubelet && self.status != .ok && self.subject.flatMap { HostPort($0) } != nil
     }
 }

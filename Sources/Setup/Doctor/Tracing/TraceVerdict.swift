@@ -1,4 +1,5 @@
 import AdminModel
+import Netlink
 import Settings
 
 /// Says how far a probe has come, and what has stopped it, from the reports of the machines on its path. Pure.
@@ -13,6 +14,8 @@ struct TraceVerdict: Equatable, Sendable {
         var sender: String?
         var receiver: String?
         var outcome: Probe.Outcome
+        /// The probe is for a pod, and a worker is at one end. Only the CNI's overlay can carry that through the tunnel.
+        var needsOverlay: Bool = false
 
         fileprivate func end(of leg: TraceReport.Leg, on machine: String?) -> TraceReport.End? {
             self.reports.first { $0.machine == machine }?.report[leg]
@@ -42,6 +45,8 @@ struct TraceVerdict: Equatable, Sendable {
     var culprit: Culprit?
     /// A CNI's chain for NetworkPolicies has stopped the probe itself, and not the overlay's packet.
     var looksLikePolicy: Bool = false
+    /// The target's own kernel has refused the connection.
+    var isNothingListening: Bool = false
 
     /// Nil if the probe has passed this time.
     init?(_ evidence: Evidence) {
@@ -96,6 +101,7 @@ struct TraceVerdict: Equatable, Sendable {
             self.init(left: end, machine, by: output, for: sender, evidence)
         } else if evidence.outcome.result == .refused {
             self.init("No rule on \(ends.map(\.machine).joined(separator: " or ")) has sent that refusal")
+            self.isNothingListening = ends.contains { $0.machine == evidence.receiver }
         } else {
             self.init("No rule on \(ends.map(\.machine).joined(separator: " or ")) stops a packet of it")
         }
@@ -110,7 +116,13 @@ struct TraceVerdict: Equatable, Sendable {
             self.init("\(departure), and nothing came back", remedy: remedy)
             return
         }
-        if let refusal = evidence.refusals[next] {
+        if evidence.needsOverlay, !end.isWrapped, !isTunnel, !KnownInterface.leadsToPods(output) {
+            self.init(
+                "\(departure), and not by the CNI's overlay, so a route on \(machine) diverts it",
+                remedy:
+                    "find that route with ip route get there; delete it, or exempt the pods' range in the program that owns \(output)"
+            )
+        } else if let refusal = evidence.refusals[next] {
             self.init("\(departure), and \(next) could not trace it: \(refusal)", remedy: "run gotunnelctl doctor on \(next)")
         } else if isTunnel {
             self.init(

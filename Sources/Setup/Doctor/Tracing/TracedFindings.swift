@@ -3,8 +3,8 @@ import Support
 /// Puts the verdicts of traces into the findings that they explain. A cause that stops several probes is named once. Sans-IO.
 struct TracedFindings {
     private var findings: [Finding?]
-    /// For each culprit: the finding that names it, and the subjects of the others that it explains.
-    private var named: [TraceVerdict.Culprit: (index: Int, others: [String])] = [:]
+    /// For each culprit: the finding that names it, that finding's symptom, and the others that it explains.
+    private var named: [TraceVerdict.Culprit: (index: Int, symptom: String, others: [Finding])] = [:]
 
     init(_ findings: [Finding]) { self.findings = findings }
 
@@ -21,15 +21,19 @@ struct TracedFindings {
 
     mutating func explain(_ index: Int, by verdict: TraceVerdict) {
         guard let old = self.findings[index], let lead = old.lead, verdict.culprit != nil || lead.suspicion == nil else { return }
+        if verdict.isNothingListening, let remedy = lead.remedyIfNothingListens {
+            self.findings[index] = old.reworded(old.status, about: old.subject, old.message, remedy: remedy)
+            return
+        }
         let mayBePolicy: Bool = lead.mayMeetPolicy && verdict.looksLikePolicy
         let status: Finding.Status = mayBePolicy ? .warning : verdict.culprit == nil ? old.status : .fault
         if let culprit = verdict.culprit {
             if let first = self.named[culprit], [status, .fault].contains(self.findings[first.index]?.status) {
-                self.named[culprit]?.others.append(old.subject ?? old.check.rawValue)
+                self.named[culprit]?.others.append(old)
                 self.findings[index] = nil
                 return
             }
-            self.named[culprit] = self.named[culprit] ?? (index, [])
+            self.named[culprit] = self.named[culprit] ?? (index, old.message, [])
         }
         var remedy: String? = verdict.remedy
         if verdict.culprit != nil {
@@ -42,11 +46,18 @@ struct TracedFindings {
 
     var result: [Finding] {
         var findings: [Finding?] = self.findings
-        for (index, others) in self.named.values {
+        for (index, symptom, others) in self.named.values {
             guard let first = findings[index], !others.isEmpty else { continue }
-            let subjects: [String] = ([first.subject].compactMap(\.self) + others).withoutDuplicates()
+            let alike: [Finding] = [first] + others.filter { $0.message == symptom }
+            // The first one's symptom would be false of these. "Node w1" and "w1" are one machine.
+            var seen = Set<String?>(alike.map(\.owner))
+            let unlike: [String] = others.filter { seen.insert($0.owner).inserted }.map { $0.subject ?? $0.check.rawValue }
+            let subjects: [String] = alike.compactMap(\.subject).withoutDuplicates()
             findings[index] = first.reworded(
-                first.status, about: PrintableText.list(subjects, limit: 10), first.message, remedy: first.remedy)
+                first.status, about: subjects.isEmpty ? nil : PrintableText.list(subjects, limit: 10),
+                first.message
+                    + (unlike.isEmpty ? "" : ". That also stops the probes of \(PrintableText.list(unlike, limit: 10))"),
+                remedy: first.remedy)
         }
         return findings.compactMap(\.self)
     }

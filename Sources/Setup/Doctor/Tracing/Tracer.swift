@@ -1,6 +1,7 @@
 import AdminModel
 import Netlink
 import PacketTrace
+import Settings
 import Support
 import TunnelTransport
 
@@ -9,6 +10,8 @@ struct Tracer: Sendable {
     let name: String
     /// The other machines that can be asked. Nil on a worker, which cannot ask.
     var fleet: Fleet?
+    /// Of this machine's daemon.
+    var needs = FirewallNeeds()
     var uplink = Uplink()
     /// Asks a server to connect to this worker with that tag.
     var callBack: (@Sendable (UInt32) async -> Probe.Outcome)?
@@ -22,8 +25,12 @@ struct Tracer: Sendable {
         let probe: Probe = lead.probe
         var evidence = TraceVerdict.Evidence(outcome: Probe.Outcome(.untried))
         (evidence.sender, evidence.receiver) = self.ends(of: lead)
+        let hasWorker: Bool = [evidence.sender, evidence.receiver].contains {
+            $0.flatMap { self.fleet?.machine(at: $0) }?.role == .worker
+        }
+        evidence.needsOverlay = lead.mayMeetPolicy && hasWorker
         var local: Trace?
-        do { local = try Trace(probe) } catch { evidence.refusals[self.name] = "\(error)" }
+        do { local = try Trace(probe, needs: self.needs) } catch { evidence.refusals[self.name] = "\(error)" }
         // Any controller may be the gateway to a host that runs no gotunnel.
         let gateways: [String] = evidence.receiver == nil && evidence.sender != self.name ? self.fleet?.controllers ?? [] : []
         let others = Set<String>([evidence.sender, evidence.receiver].compactMap(\.self) + gateways).subtracting([self.name])

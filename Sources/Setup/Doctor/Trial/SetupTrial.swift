@@ -42,6 +42,9 @@ package struct SetupTrial: Sendable {
     /// Asks a server to connect to this worker, with the tag of a `Probe`.
     let callBack: @Sendable (UInt32) async throws -> CallBack
 
+    /// Of the daemon as it is configured by then, for the remedies.
+    package var firewallNeeds: @Sendable () -> FirewallNeeds = { FirewallNeeds() }
+
     /// For each connection and echo.
     static let timeout: Duration = .seconds(3)
     /// The other machines learn of a new one within seconds.
@@ -59,7 +62,7 @@ package struct SetupTrial: Sendable {
         self.callBack = callBack
     }
 
-    /// A worker without Kubernetes has none: its link is all that it needs, and a link's handshake has full-sized packets.
+    /// A worker without Kubernetes needs only its links, whose handshakes have full-sized packets.
     package func steps(_ scope: Scope) -> [Step] {
         let device: String = NodeNetworkSettings.interface
         let hasNodeNetwork: Bool = self.record.kubernetes && self.record.nodeNetwork != nil
@@ -69,6 +72,7 @@ package struct SetupTrial: Sendable {
         if let trial = AddressTrial(from: self.earlierRecord, to: self.record, evenIfUnchanged: scope == .links) {
             steps.append(self.step("have the workers try this controller's address") { try await self.tryAddresses(trial) })
         }
+        if self.role == .client { steps.append(self.step("try the links to the controllers", self.tryRedundancy)) }
         guard scope == .everything else { return steps }
         // Once this has passed, the controller knows the new worker, and silence in the next trial is no matter of time.
         if hasNodeNetwork, isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
@@ -83,7 +87,7 @@ package struct SetupTrial: Sendable {
 
     private func verdict(on lead: Lead?) async -> TraceVerdict? {
         guard let lead else { return nil }
-        var tracer = Tracer(name: self.record.name, timeout: Self.timeout)
+        var tracer = Tracer(name: self.record.name, needs: self.firewallNeeds(), timeout: Self.timeout)
         // The trial itself says why no server takes the request.
         tracer.callBack = { (try? await self.callBack($0)).map(Probe.Outcome.init) ?? Probe.Outcome(.untried) }
         return await tracer.verdict(on: lead)

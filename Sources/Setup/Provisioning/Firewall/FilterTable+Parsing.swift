@@ -6,7 +6,7 @@ extension FilterTable {
     private static let nftFields: [String: Field] = [
         "iif": .input, "iifname": .input, "oif": .output, "oifname": .output, "meta l4proto": .transport,
         "ip protocol": .transport,
-        "tcp dport": .port, "udp dport": .port, "th dport": .port, "meta mark": .mark, "ct state": .state,
+        "tcp dport": .port, "udp dport": .port, "th dport": .port, "meta mark": .mark, "ct state": .state, "ct status": .state,
         "meta nfproto": .family,
         "meta protocol": .family, "ip saddr": .source, "ip daddr": .destination,
     ]

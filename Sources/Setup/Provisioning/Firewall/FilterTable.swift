@@ -72,6 +72,15 @@ struct FilterTable {
         return nil
     }
 
+    /// Whether some rule accepts the packet's port by its number, from whichever sources.
+    func namesPort(of packet: Packet) -> Bool {
+        self.chains.values.lazy.flatMap(\.rules).contains { rule in
+            guard case .accept? = rule.verdict else { return false }
+            let conditions: [Condition] = rule.conditions.filter { $0.field == .port || $0.field == .transport }
+            return conditions.contains { $0.field == .port } && conditions.allSatisfy { $0.matches(packet) ?? false }
+        }
+    }
+
     private func fate(of packet: Packet, in chain: String, depth: Int) -> Fate {
         guard depth <= Self.depthLimit else { return .perhapsAccepted }
         for rule in self.chains[chain]?.rules ?? [] {
@@ -128,7 +137,10 @@ extension FilterTable.Condition {
             guard let name = self.field == .input ? packet.input : packet.output else { return value == "lo" ? false : nil }
             return value.hasSuffix("+") || value.hasSuffix("*") ? name.hasPrefix(value.dropLast()) : name == value
         case .transport: return value == packet.transport
-        case .state: return ["snat", "dnat"].contains(value.lowercased()) ? nil : value.lowercased() == "new"
+        case .state:
+            guard ["snat", "dnat"].contains(value.lowercased()) else { return value.lowercased() == "new" }
+            // A connection to a port of this machine needs no NAT.
+            return packet.hook == "input" && packet.mark == 0 ? false : nil
         case .family: return value == "ip" || value == "ipv4"
         case .port:
             let ends: [Int?] = value.split { $0 == ":" || $0 == "-" }.map { Int($0) }

@@ -15,6 +15,8 @@ struct Firewalld: HostFirewall {
         forwarding = "nodes-via-\(role.rawValue)"
     }
 
+    /// As nft names it.
+    static let table = "inet firewalld"
     private static let directory = "/etc/firewalld"
 
     private var policyPath: String { "\(Self.directory)/policies/\(owner).xml" }
@@ -37,6 +39,31 @@ struct Firewalld: HostFirewall {
             guard try await run(option).split(whereSeparator: \.isWhitespace).contains(name[...]) else { return false }
         }
         return true
+    }
+
+    func isActive(in listing: FirewallListing) -> Bool {
+        listing.tables.contains { $0.name == Self.table && $0.chains["filter_INPUT"] != nil }
+    }
+
+    /// firewalld names a chain after each zone and policy.
+    func hasRules(for needs: FirewallNeeds, in listing: FirewallListing) -> Bool {
+        let chains: [String] = listing.tables.filter { $0.name == Self.table }.flatMap(\.chains.keys)
+        return needs.managedRules.filter { !$0.isPort }.allSatisfy { rule in
+            let name: String =
+                switch rule {
+                case .port, .intercepted: owner
+                case .inputFromDevice, .forwardFromDevice: zone
+                case .forwardToDevice: forwarding
+                }
+            return chains.contains { $0.hasSuffix("_\(name)") }
+        }
+    }
+
+    static func command(accepting rule: FirewallRule) -> String {
+        guard case .port(let port, let transport) = rule else { return "gotunnelctl firewall-sync" }
+        // No reload, which would discard kube-proxy's rules.
+        let option = "--add-port=\(port)/\(transport.rawValue)"
+        return "firewall-cmd \(option); firewall-cmd --permanent \(option)"
     }
 
     func accept(_ needs: FirewallNeeds) async throws {
@@ -80,11 +107,11 @@ struct Firewalld: HostFirewall {
             documents[ipsetPath] = document("ipset", "type=\"hash:ip,mark\"", entries)
             rules.append("<rule family=\"ipv4\"><source ipset=\"\(owner)\"/><accept/></rule>")
         }
-        if needs.nodeNetwork != nil {
+        if needs.managedRules.contains(.inputFromDevice) {
             documents[zonePath] = document(
                 "zone", "target=\"ACCEPT\"", ["<interface name=\"\(NodeNetworkSettings.interface)\"/>"])
         }
-        if needs.nodeNetwork == .server {
+        if needs.managedRules.contains(.forwardToDevice) {
             let zones = ["<ingress-zone name=\"ANY\"/>", "<egress-zone name=\"\(zone)\"/>"]
             documents[forwardingPath] = document("policy", "target=\"ACCEPT\"", zones)
         }

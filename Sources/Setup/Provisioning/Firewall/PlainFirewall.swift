@@ -2,122 +2,119 @@ import Addresses
 import Settings
 import Support
 
-/// Finds the hand-written iptables and nftables rules that block a daemon. gotunnelctl does not change those: it cannot know
-/// where they are saved.
+/// Finds the iptables and nftables rules that block a daemon. gotunnelctl does not change hand-written ones: it cannot know where
+/// they are saved.
 ///
 /// The rules are parsed, so only common matches are understood. That is the fallback where no packet can be traced: for a port
-/// that is dialled from outside, and for the traffic of pods at `init` and `join`, before there are any.
+/// that is dialled from outside, and for the traffic of pods where there are none yet, or none can be entered without root.
 package enum PlainFirewall {
     package struct Block: Sendable, Equatable {
-        /// Continues "the firewall's".
-        package let message: String
-        package let remedy: String
+        package let rule: FirewallRule
+        /// Such as `iptables policy of the chain INPUT`, or `ufw`.
+        package let culprit: String
+        /// Accepts the traffic, in the terms of the firewall that has the culprit.
+        package let command: String
+        /// ufw and firewalld save what they are told.
+        package let isManaged: Bool
     }
 
-    /// One kind of traffic. It is blocked if all of its packets are.
-    private struct Need {
-        var name: String
-        var packets: [FilterTable.Packet]
-        /// The matches of a rule that accepts it.
-        var iptables: String
-        var nft: String
+    /// A port at which a controller listens for a worker's exposure. gotunnel never opens it.
+    package struct MappedPort: Sendable, Hashable {
+        package var number: Int
+        package var transport: PortProtocol
+        /// Nil for all of the machine's addresses.
+        package var address: IPAddress?
+        /// Whether its exposure admits every source.
+        package var isForEveryone: Bool
+
+        package init(_ number: Int, _ transport: PortProtocol, at address: IPAddress?, isForEveryone: Bool) {
+            self.number = number
+            self.transport = transport
+            self.address = address
+            self.isForEveryone = isForEveryone
+        }
     }
 
-    /// Needs root.
     /// - Parameter uplink: the interface on which links arrive.
-    package static func blocks(of needs: FirewallNeeds, uplink: String?) async -> [Block] {
-        guard needs != FirewallNeeds() else { return [] }
-        let (iptables, nft): (String, String) = await Self.listings()
-        return Self.blocks(of: needs, uplink: uplink, iptables: iptables, nft: nft)
+    package static func blocks(of needs: FirewallNeeds, uplink: String?, in listing: FirewallListing) -> [Block] {
+        let tables: [FilterTable] = listing.tables
+        return needs.rules.compactMap { rule in
+            Self.packets(of: rule, uplink: uplink).lazy.compactMap { Self.block(of: rule, $0, in: tables) }.first
+        }
     }
 
-    /// Whether no rule keeps an unknown machine from the port. Needs root.
-    package static func admitsStrangers(toUDPPort port: Int, at address: IPAddress, on interface: String) async -> Bool {
-        let (iptables, nft): (String, String) = await Self.listings()
-        return Self.admitsStrangers(toUDPPort: port, at: address, on: interface, iptables: iptables, nft: nft)
+    package static func blocks(of ports: [MappedPort], uplink: String?, in listing: FirewallListing) -> [Block] {
+        let tables: [FilterTable] = listing.tables
+        return ports.compactMap { port in
+            var packet = FilterTable.Packet(
+                input: port.address == nil ? uplink : nil, transport: port.transport.rawValue, port: port.number,
+                destination: port.address)
+            // A rule for the LAN's sources does not open a public port, but one that names the port shows what the operator wants.
+            packet.isFromStranger = port.isForEveryone && !tables.contains { $0.namesPort(of: packet) }
+            return Self.block(of: .port(port.number, port.transport), [packet], in: tables)
+        }
     }
 
-    static func admitsStrangers(
-        toUDPPort port: Int, at address: IPAddress, on interface: String, iptables text: String, nft: String
+    /// Whether no rule keeps an unknown machine from the port.
+    package static func admitsStrangers(
+        toUDPPort port: Int, at address: IPAddress, on interface: String, in listing: FirewallListing
     ) -> Bool {
-        let iptables = FilterTable(iptables: text)
         let packet = FilterTable.Packet(
             input: interface, transport: "udp", port: port, isFromStranger: true, destination: address)
-        return ([iptables] + Self.tables(nft: nft, besides: iptables)).allSatisfy { $0.block(of: packet) == nil }
+        return listing.tables.allSatisfy { $0.block(of: packet) == nil }
     }
 
-    private static func listings() async -> (iptables: String, nft: String) {
-        // Either program may be missing.
-        async let iptables = try? Subprocess.output(of: ["iptables-save", "-t", "filter"], timeout: .seconds(10))
-        async let nft = try? Subprocess.output(of: ["nft", "--stateless", "--terse", "list", "ruleset"], timeout: .seconds(10))
-        return await (iptables ?? "", nft ?? "")
-    }
-
-    /// nft also lists the table of iptables-nft, but cannot show all of its matches.
-    private static func tables(nft: String, besides iptables: FilterTable) -> [FilterTable] {
-        FilterTable.tables(nft: nft).filter {
-            !$0.name.hasPrefix("inet gotunnel")
-                && ($0.name != iptables.name || !iptables.chains.values.contains { !$0.rules.isEmpty })
-        }
-    }
-
-    static func blocks(of needs: FirewallNeeds, uplink: String?, iptables text: String, nft: String) -> [Block] {
-        let iptables = FilterTable(iptables: text)
-        let others: [FilterTable] = Self.tables(nft: nft, besides: iptables)
-        let blocks: [Block] = Self.traffic(of: needs, uplink: uplink).compactMap { need in
-            Self.block(of: need, in: iptables, isIptables: true)
-                ?? others.lazy.compactMap { Self.block(of: need, in: $0, isIptables: false) }.first
-        }
-        var remedies: Set<String> = []
-        return blocks.filter { remedies.insert($0.remedy).inserted }
-    }
-
-    private static func block(of need: Need, in table: FilterTable, isIptables: Bool) -> Block? {
-        let blocks = need.packets.compactMap(table.block)
-        // A CNI adds its own rules to a forward chain, which a policy does not precede.
-        guard blocks.count == need.packets.count, let (chain, rule) = blocks.first, rule != nil || need.packets[0].hook == "input"
-        else {
-            return nil
-        }
-        let culprit: String = rule.map { "rule \"\(PrintableText.clean($0, limit: 300))\"" } ?? "policy of the chain \(chain)"
-        let command =
-            isIptables
-            ? "iptables -I \(chain) \(need.iptables) -j ACCEPT" : "nft insert rule \(table.name) \(chain) \(need.nft) accept"
-        return Block(
-            message: "\(isIptables ? "iptables" : "nftables") \(culprit) blocks \(need.name)",
-            remedy: "run \"\(command)\", and add that to the saved rules")
-    }
-
-    private static func traffic(of needs: FirewallNeeds, uplink: String?) -> [Need] {
-        let device = NodeNetworkSettings.interface
-        var traffic: [Need] = []
-        if let port = needs.port {
-            traffic.append(
-                Need(
-                    name: "TCP port \(port)", packets: [.init(input: uplink, port: port)], iptables: "-p tcp --dport \(port)",
-                    nft: "tcp dport \(port)"))
-        }
-        if let mark = needs.mark, let text = needs.markText {
-            // kube-router and Calico add bits to the upper half.
-            let mask: String = "0x" + String(mark | 0xFFFF, radix: 16)
-            traffic.append(
-                Need(
-                    name: "the pods' intercepted connections", packets: [.init(port: 6_443, mark: mark)],
-                    iptables: "-m mark --mark \(text)/\(mask)", nft: "meta mark & \(mask) == \(text)"))
-        }
-        guard needs.nodeNetwork != nil else { return traffic }
+    /// The traffic of a rule is blocked if all packets of one of these groups are.
+    private static func packets(of rule: FirewallRule, uplink: String?) -> [[FilterTable.Packet]] {
+        let device: String = NodeNetworkSettings.interface
         let overlays: [FilterTable.Packet] = [("udp", 8_472), ("udp", 4_789), ("udp", 6_081), ("ipencap", 0)].map {
             .init(input: device, transport: $0, port: $1)
         }
-        let inbound: [(String, [FilterTable.Packet])] = [
-            ("the overlay on", overlays),
-            ("the kubelet's port on", [.init(input: device, port: 10_250)]),
-            ("forwarding from", [.init(hook: "forward", input: device, port: 10_250)]),
-        ]
-        traffic += inbound.map { Need(name: "\($0) \(device)", packets: $1, iptables: "-i \(device)", nft: "iifname \(device)") }
-        let outbound = FilterTable.Packet(hook: "forward", output: device, port: 10_250)
-        return traffic + [
-            Need(name: "forwarding to \(device)", packets: [outbound], iptables: "-o \(device)", nft: "oifname \(device)")
-        ]
+        return switch rule {
+        case .port(let port, let transport): [[.init(input: uplink, transport: transport.rawValue, port: port)]]
+        case .intercepted(let mark): [[.init(port: 6_443, mark: mark)]]
+        case .inputFromDevice: [overlays, [.init(input: device, port: 10_250)]]
+        case .forwardFromDevice: [[.init(hook: "forward", input: device, port: 10_250)]]
+        case .forwardToDevice: [[.init(hook: "forward", output: device, port: 10_250)]]
+        }
+    }
+
+    /// - Parameter tables: that of iptables comes first.
+    private static func block(of rule: FirewallRule, _ packets: [FilterTable.Packet], in tables: [FilterTable]) -> Block? {
+        for (index, table) in tables.enumerated() {
+            let blocks = packets.compactMap(table.block)
+            // A CNI adds its own rules to a forward chain, which a policy does not precede.
+            guard blocks.count == packets.count, let (chain, text) = blocks.first, text != nil || rule.hook == .input else {
+                continue
+            }
+            let isIptables: Bool = index == 0
+            if isIptables, Ufw.owns(text, in: table) {
+                return Block(rule: rule, culprit: "ufw", command: Ufw.command(accepting: rule), isManaged: true)
+            }
+            if table.name == Firewalld.table {
+                return Block(rule: rule, culprit: "firewalld", command: Firewalld.command(accepting: rule), isManaged: true)
+            }
+            let place: String = text.map { "rule \"\(PrintableText.clean($0, limit: 300))\"" } ?? "policy of the chain \(chain)"
+            return Block(
+                rule: rule, culprit: "\(isIptables ? "iptables" : "nftables") \(place)",
+                command: isIptables ? rule.command("iptables", chain: chain) : rule.nftCommand(table: table.name, chain: chain),
+                isManaged: false)
+        }
+        return nil
+    }
+}
+
+extension [PlainFirewall.Block] {
+    /// Continues "the firewall's". Each culprit is named once.
+    package var message: String {
+        self.map(\.culprit).withoutDuplicates().map { culprit in
+            "\(culprit) blocks " + self.filter { $0.culprit == culprit }.map(\.rule.traffic).joined(separator: ", ")
+        }.joined(separator: ", and its ")
+    }
+
+    /// One line for the shell that lifts them all.
+    package var remedy: String {
+        let line: String = self.map(\.command).withoutDuplicates().joined(separator: "; ")
+        return "run \"\(line)\"" + (self.allSatisfy(\.isManaged) ? "" : ", and add that to the saved rules")
     }
 }

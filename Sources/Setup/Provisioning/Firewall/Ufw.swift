@@ -31,6 +31,24 @@ struct Ufw: HostFirewall {
         return true
     }
 
+    /// `ufw disable` empties its chains, and leaves them in place.
+    func isActive(in listing: FirewallListing) -> Bool { listing.iptables.contains("\n-A ufw-before-input ") }
+
+    func hasRules(for needs: FirewallNeeds, in listing: FirewallListing) -> Bool {
+        Self.rules(needs, prefix: "ufw").allSatisfy { listing.iptables.contains("\n-A \($0)\n") }
+    }
+
+    /// An active ufw also sets the policies of the built-in chains.
+    /// - Parameter rule: nil for such a policy.
+    static func owns(_ rule: String?, in table: FilterTable) -> Bool {
+        rule?.hasPrefix("-A ufw-") ?? !(table.chains["ufw-before-input"]?.rules ?? []).isEmpty
+    }
+
+    static func command(accepting rule: FirewallRule) -> String {
+        guard case .port(let port, let transport) = rule else { return "gotunnelctl firewall-sync" }
+        return "ufw allow \(port)/\(transport.rawValue)"
+    }
+
     func accept(_ needs: FirewallNeeds) async throws {
         var files = FileChanges(isDryRun: false)
         let changed = try changedFiles(needs)
@@ -65,13 +83,16 @@ struct Ufw: HostFirewall {
     }
 
     private static func rules(_ needs: FirewallNeeds, prefix: String) -> [String] {
-        var matches: [String] = needs.markText.map { ["input -m mark --mark \($0)"] } ?? []
-        // The node network carries only IPv4.
-        if let role = needs.nodeNetwork, prefix == "ufw" {
-            let directions: [String] = ["input -i", "forward -i"] + (role == .server ? ["forward -o"] : [])
-            matches += directions.map { "\($0) \(NodeNetworkSettings.interface)" }
+        needs.managedRules.compactMap { rule -> String? in
+            switch rule {
+            // `portCommands` opens it.
+            case .port: nil
+            case .intercepted: "\(prefix)-before-input -m mark --mark \(needs.markText ?? "") -j ACCEPT"
+            // The node network carries only IPv4.
+            case .inputFromDevice, .forwardFromDevice, .forwardToDevice:
+                prefix == "ufw" ? "ufw-before-\(rule.hook.rawValue) \(rule.iptablesMatch) -j ACCEPT" : nil
+            }
         }
-        return matches.map { "\(prefix)-before-\($0) -j ACCEPT" }
     }
 
     private func changedFiles(_ needs: FirewallNeeds) throws -> [(path: String, text: String)] {

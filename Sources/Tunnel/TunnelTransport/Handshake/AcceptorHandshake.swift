@@ -90,7 +90,7 @@ struct AcceptorHandshake {
             return .authenticated(
                 AuthenticatedPeer(
                     hello: dialer, token: token, address: self.address, transcript: transcript,
-                    resumeProof: HandshakeProof(proof.session)))
+                    resumeProof: HandshakeProof(proof.session), isForwarded: self.isForwarded))
         case .authenticated:
             throw .malformed(WireError(.unexpected, "a frame before the WELCOME"))
         }

@@ -11,6 +11,8 @@ package struct AuthenticatedPeer: Sendable {
     package var address: String
     let transcript: HandshakeTranscript
     let resumeProof: HandshakeProof?
+    /// Another server forwards its link.
+    package var isForwarded = false
     /// When its handshake began. Used to ignore a delayed handshake, which must not replace a session that a later one created.
     package var since = NIODeadline.uptimeNanoseconds(0)
     /// The certificate it used; nil with a token.

@@ -1,0 +1,57 @@
+import AdminModel
+import Support
+import TunnelWire
+
+/// Decides whether a worker would be cut off with one controller. Sans-IO.
+///
+/// No probe is needed: while a worker has fewer than two links of its own, `LinkPlan` keeps dialling every other controller.
+struct RedundancyWatch {
+    struct Links {
+        /// The controllers that the linked ones announce, each with the first address at which this worker dials it. A worker
+        /// that is dialled has no addresses.
+        var announced: [String: String?] = [:]
+        /// The controllers with a link that no other one forwards.
+        var direct: Set<String> = []
+        /// `client.links`.
+        var wanted: Int
+        var isWaived = false
+    }
+
+    /// Longer than a controller's restart, and than a few dials through a balancer.
+    static let gracePeriod: Duration = .seconds(15)
+
+    private var dependentSince: Instant?
+
+    mutating func status(of links: Links, now: Instant) -> RedundancyStatus {
+        let direct: [String] = links.direct.sorted()
+        let since: Instant = self.dependentSince ?? now
+        self.dependentSince = nil
+        if links.isWaived { return RedundancyStatus(.waived, controllers: direct) }
+        if direct.count > 1 { return RedundancyStatus(.redundant, controllers: direct) }
+        guard links.announced.count > 1, links.wanted > 1 else { return RedundancyStatus(.unchecked, controllers: direct) }
+        self.dependentSince = since
+        return RedundancyStatus(
+            now - since < Self.gracePeriod ? .pending : .dependent, controllers: direct, reason: Self.reason(links))
+    }
+
+    /// With long names, the addresses make room for the remedy.
+    private static func reason(_ links: Links) -> String {
+        let sole: String = links.direct.first ?? "one controller"
+        let others: [(name: String, address: String?)] = links.announced.filter { $0.key != sole }.map { ($0, $1) }
+            .sorted { $0.name < $1.name }
+        let names: String = PrintableText.list(others.map(\.name), limit: 2)
+        let waiver = "if that is meant, set require_redundancy: false in the cluster settings"
+        let addresses: [String] = others.compactMap(\.address).withoutDuplicates()
+        let detailed: String =
+            if addresses.isEmpty {
+                "depends on \(sole), and is not dialled by \(names); \(waiver)"
+            } else if let own = links.announced[sole] ?? nil, addresses == [own] {
+                "depends on \(sole), which alone answers at \(own); if that is meant, or the address fails over, set "
+                    + "require_redundancy: false in the cluster settings"
+            } else {
+                "depends on \(sole), and does not reach \(names) at \(PrintableText.list(addresses, limit: 2)); open that port, or "
+                    + waiver
+            }
+        return detailed.utf8.count <= Limits.text ? detailed : "depends on \(sole), and reaches no other controller; \(waiver)"
+    }
+}
