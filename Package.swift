@@ -337,7 +337,7 @@ let package = Package(
         tests("ClusterEtcdTests", ["ClusterAPI", "ClusterCore", "ClusterEtcd", "Support", "TunnelWire", "NIOCore"]),
         tests(
             "DoctorTests",
-            ["Addresses", "AdminModel", "Doctor", "Kubernetes", "Provisioning", "Settings", "Support", "TunnelWire"]),
+            ["Addresses", "AdminModel", "Daemon", "Doctor", "Kubernetes", "Provisioning", "Settings", "Support", "TunnelWire"]),
         tests("EnrolmentTests", ["Addresses", "ClusterAPI", "ClusterRecords", "Enrolment", "Identity", "Support", "TunnelWire"]),
         tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
@@ -354,7 +354,7 @@ let package = Package(
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings", "AsyncHTTPClient", "NIOCore"]),
         tests("MachineSetupTests", ["AdminModel", "Doctor", "MachineSetup", "Netlink", "Provisioning", "Settings", "TestKit"]),
-        tests("PacketTraceTests", ["Addresses", "Netlink", "PacketTrace"]),
+        tests("PacketTraceTests", ["Addresses", "AdminModel", "Netlink", "PacketTrace", "Settings"]),
         tests(
             "ProvisioningTests",
             [
@@ -385,8 +385,8 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "Daemon", "Identity", "NodeNetwork", "Settings", "Support", "TunnelClient", "TunnelSession",
-                "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "Addresses", "AdminModel", "Daemon", "Identity", "NodeNetwork", "Settings", "Support", "TunnelClient",
+                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",

@@ -195,3 +195,21 @@ tests:
             exp_annotations: {summary: "c1 does not route other Nodes through the tunnel"}
           - exp_labels: {job: a, instance: w1, severity: critical}
             exp_annotations: {summary: "w1 does not route other Nodes through the tunnel"}
+  - interval: 1m
+    input_series:
+      - {series: 'gotunnel_machine_risk{job="a",instance="c1",machine="w1",risk="redundancy"}', values: _x10 1x20}
+      - {series: 'gotunnel_machine_risk{job="a",instance="c2",machine="w1",risk="redundancy"}', values: _x10 1x20}
+      - {series: 'gotunnel_machine_risk{job="a",instance="c1",machine="w2",risk="state_dir"}', values: _x10 1x20}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: GotunnelNoRedundancy}
+      - {eval_time: 19m, alertname: GotunnelRestartWouldFail}
+      - eval_time: 20m
+        alertname: GotunnelNoRedundancy
+        exp_alerts:
+          - exp_labels: {job: a, machine: w1, risk: redundancy, severity: warning}
+            exp_annotations: {summary: "w1 would not outlast the loss of one controller"}
+      - eval_time: 20m
+        alertname: GotunnelRestartWouldFail
+        exp_alerts:
+          - exp_labels: {job: a, machine: w2, risk: state_dir, severity: warning}
+            exp_annotations: {summary: "w2 has a fault that waits for a restart: state_dir"}

@@ -32,6 +32,16 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.client }} has no link to any server"}
+      - alert: GotunnelNoRedundancy
+        expr: max by (job, machine, risk) (gotunnel_machine_risk{risk=~"redundancy|quorum"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.machine }} would not outlast the loss of one controller"}
+      - alert: GotunnelRestartWouldFail
+        expr: max by (job, machine, risk) (gotunnel_machine_risk{risk!~"redundancy|quorum"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.machine }} has a fault that waits for a restart: {{ $labels.risk }}"}
       - alert: GotunnelServiceUnhealthy
         expr: gotunnel_service_healthy == 0
         for: 2m

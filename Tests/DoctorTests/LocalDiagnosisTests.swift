@@ -1,4 +1,5 @@
 import AdminModel
+import Daemon
 import Support
 import Testing
 
@@ -14,7 +15,7 @@ import Testing
     }
 
     @Test func aUnitThatWillNotStartIsNamedOnce() {
-        func findings(_ facts: DaemonFacts, _ obstacle: DaemonFacts.UnitObstacle?) -> [Finding] {
+        func findings(_ facts: DaemonFacts, _ obstacle: SystemdUnit.Obstacle?) -> [Finding] {
             var facts: DaemonFacts = facts
             facts.unitObstacle = obstacle
             return [DaemonDiagnosis.daemon(facts)] + DaemonDiagnosis.boot(facts)
@@ -72,7 +73,9 @@ import Testing
         #expect(findings { $0.descriptorLimit = 1_024 }.blames(.limits, .warning, "only 1024"))
         #expect(findings { $0.descriptorLimit = nil }.map(\.status) == [.skipped])
         #expect(findings { $0.conntrack = .init(used: 9, limit: 9) }.blames(.limits, .fault, "nf_conntrack_max"))
-        #expect(findings(daemon(.stopped)) { $0.freeBytes = 0 }.blames(.limits, .fault, "/state"))
+        #expect(findings(daemon(.stopped)) { $0.disk = StateDisk(freeBytes: 0) }.blames(.limits, .fault, "/state"))
+        #expect(
+            findings(server()) { $0.disk = StateDisk(freeBytes: 1 << 30, isReadOnly: true) }.blames(.limits, .fault, "read-only"))
     }
 
     @Test(arguments: [(31.0, nil, Finding.Status.ok), (29, nil, .warning), (-1, nil, .fault), (1, 2.0, .ok), (0.1, 2, .warning)])

@@ -68,6 +68,29 @@ import Testing
             ])
     }
 
+    @Test func anotherSymptomOfOneCauseIsNotGivenTheFirstOnesWords() throws {
+        var node = self.finding(.fault, "Node w1")
+        node.machine = "w1"
+        let others = ["w1", "w2"].map { Finding(.nodes, .warning, about: $0, "is cut off").with(node.lead) }
+        #expect(
+            try self.explained([node] + others, by: self.verdict([self.end(.request, stopped: true)], [])) == [
+                "fault Node w1: fails. The request (P) did not leave c1, where a rule drops it. That also stops the probes of w2"
+            ])
+    }
+
+    @Test func aPodsPacketThatMissesTheOverlayBlamesARoute() {
+        var evidence = TraceVerdict.Evidence(sender: "w1", receiver: "w2", outcome: Probe.Outcome(.failed), needsOverlay: true)
+        evidence.reports = [("w1", TraceReport(ends: [self.end(.request, out: "wg0")])), ("w2", TraceReport(ends: []))]
+        #expect(TraceVerdict(evidence)?.text.hasSuffix("and not by the CNI's overlay, so a route on w1 diverts it") == true)
+    }
+
+    @Test func aKubeletThatDoesNotListenIsOneLine() throws {
+        var traced = TracedFindings([self.finding(.fault, "w1") { $0.remedyIfNothingListens = "start it" }])
+        let refusal = self.verdict([self.end(.reply, in: "eth0")], [self.end(.reply, out: "eth0")], .refused)
+        traced.explain(0, by: try #require(refusal))
+        #expect(traced.result.map(\.line) == ["w1 | fails | start it"])
+    }
+
     @Test func aRefusalIsAFaultOnlyIfARuleHasSentIt() throws {
         let refused = [self.finding(.ok, "w1") { $0.suspicion = "is refused" }]
         let byTarget = self.verdict([self.end(.reply, in: "eth0")], [self.end(.reply, out: "eth0")], .refused)

@@ -1,5 +1,6 @@
 import Addresses
 import Provisioning
+import Settings
 import Testing
 
 @testable import Doctor

@@ -1,4 +1,5 @@
 import Addresses
+import Settings
 import Testing
 
 @testable import Provisioning
@@ -6,7 +7,7 @@ import Testing
 /// Whether the link port counts as blocked by a chain that drops by default and has these rules.
 @Suite struct PlainFirewallTests {
     private func isBlocked(iptables: String = "", nft: String = "") -> Bool {
-        !PlainFirewall.blocks(of: FirewallNeeds(port: 17_000), uplink: "eth0", iptables: iptables, nft: nft).isEmpty
+        !PlainFirewall.blocks(of: FirewallNeeds(port: 17_000), uplink: "eth0", in: .init(iptables: iptables, nft: nft)).isEmpty
     }
 
     @Test(arguments: [
@@ -32,17 +33,57 @@ import Testing
     func aRuleForSomeSourcesDoesNotApplyToAStranger(policy: String, rule: String, admits: Bool) throws {
         let address = try #require(IPAddress("203.0.113.11"))
         let rules = "*filter\n:INPUT \(policy) [0:0]\n-A INPUT \(rule)\nCOMMIT\n"
-        #expect(PlainFirewall.admitsStrangers(toUDPPort: 8_472, at: address, on: "eth0", iptables: rules, nft: "") == admits)
+        #expect(
+            PlainFirewall.admitsStrangers(toUDPPort: 8_472, at: address, on: "eth0", in: .init(iptables: rules, nft: ""))
+                == admits)
     }
 
     /// Oracle Cloud's images accept NTP's replies, which might be an overlay's packets.
-    @Test(arguments: [("", "the overlay on"), ("-A INPUT -p udp -m udp --sport 123 -j ACCEPT\n", "the kubelet's port on")])
-    func aRuleThatClosesTheDeviceIsNamedOnce(exception: String, traffic: String) {
-        let rules = "*filter\n:INPUT ACCEPT [0:0]\n\(exception)-A INPUT -j REJECT\nCOMMIT\n"
-        var needs = FirewallNeeds()
-        needs.nodeNetwork = .client
-        let blocks = PlainFirewall.blocks(of: needs, uplink: "eth0", iptables: rules, nft: "")
-        #expect(blocks.map(\.message) == ["iptables rule \"-A INPUT -j REJECT\" blocks \(traffic) gotunnel0"])
+    @Test(arguments: ["", "-A INPUT -p udp -m udp --sport 123 -j ACCEPT\n"])
+    func oneRemedyLiftsAllThatIsBlocked(exception: String) {
+        let rules =
+            "*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n\(exception)-A INPUT -j REJECT\n-A FORWARD -j REJECT\nCOMMIT\n"
+        let needs = FirewallNeeds(port: 17_100, mark: 0x1000, nodeNetwork: .client)
+        let blocks = PlainFirewall.blocks(of: needs, uplink: "eth0", in: .init(iptables: rules, nft: ""))
+        #expect(blocks.map(\.rule) == needs.rules)
+        #expect(blocks.message.ranges(of: "-A INPUT -j REJECT").count == 1)
+        let input = ["-p tcp --dport 17100", "-m mark --mark 0x1000/0xffff", "-i gotunnel0"].map {
+            "iptables -I INPUT \($0) -j ACCEPT"
+        }
+        let forward = ["-i", "-o"].map { "iptables -I FORWARD \($0) gotunnel0 -j ACCEPT" }
+        #expect(blocks.remedy == "run \"\((input + forward).joined(separator: "; "))\", and add that to the saved rules")
+    }
+
+    private func ufw(_ userRule: String) -> FirewallListing {
+        let chains = ":INPUT DROP [0:0]\n:ufw-before-input - [0:0]\n:ufw-user-input - [0:0]\n"
+        let rules = "-A INPUT -j ufw-before-input\n-A ufw-before-input -j ufw-user-input\n-A ufw-user-input \(userRule)\n"
+        return FirewallListing(iptables: "*filter\n\(chains)\(rules)COMMIT\n", nft: "")
+    }
+
+    @Test(arguments: [
+        ("-p tcp -m tcp --dport 22 -j ACCEPT", true, true), ("-p tcp -m tcp --dport 20080 -j ACCEPT", true, false),
+        ("-p udp -m udp --dport 20080 -j ACCEPT", true, true),
+        ("-p tcp -m multiport --dports 20000:20999 -j ACCEPT", true, false),
+        // k3s advises this rule, which admits no visitor.
+        ("-s 10.42.0.0/16 -j ACCEPT", true, true), ("-s 10.42.0.0/16 -j ACCEPT", false, false),
+        ("-s 192.0.2.0/24 -p tcp -m tcp --dport 20080 -j ACCEPT", true, false),
+    ])
+    func aMappedPortIsNamedInUfwsTermsUnlessItsOwnerHasChosenTheSources(rule: String, isForEveryone: Bool, isClosed: Bool) {
+        let port = PlainFirewall.MappedPort(20_080, .tcp, at: nil, isForEveryone: isForEveryone)
+        let blocks = PlainFirewall.blocks(of: [port], uplink: "eth0", in: self.ufw(rule))
+        #expect(blocks.map(\.command) == (isClosed ? ["ufw allow 20080/tcp"] : []))
+    }
+
+    @Test func aDaemonSeesInTheKernelWhetherUfwHasItsRules() {
+        let ufw = Ufw(owner: "gotunnel-client")
+        let needs = FirewallNeeds(mark: 0x1000, nodeNetwork: .client)
+        var listing = self.ufw("-p tcp -m tcp --dport 22 -j ACCEPT")
+        #expect(ufw.isActive(in: listing) && !ufw.isActive(in: .init(iptables: "*filter\n:ufw-before-input - [0:0]\n", nft: "")))
+        for rule in ["input -i gotunnel0", "forward -i gotunnel0", "input -m mark --mark 0x1000"] {
+            #expect(!ufw.hasRules(for: needs, in: listing))
+            listing.iptables += "-A ufw-before-\(rule) -j ACCEPT\n"
+        }
+        #expect(ufw.hasRules(for: needs, in: listing))
     }
 
     @Test(arguments: [

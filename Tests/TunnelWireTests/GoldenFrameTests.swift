@@ -200,6 +200,7 @@ import TunnelWire
             00 02 09 31302e302e302e3132 4268 07 666430303a3a31 01bb
             """)
         try self.check(Peers(version: 0, servers: []), "00000000 95 00000a  0000000000000000 0000")
+        try self.check(Peers(version: 0, servers: [], waivesRedundancy: true), "00000000 95 00000b  0000000000000000 0000 02")
         try self.check(Move(server: "s2"), "00000000 96 000003  02 7332")
         #expect(FrameType.peers.header.isOptional && FrameType.peers.header.isSequenced)
         #expect(FrameType.move.header.isOptional && FrameType.move.header.isSequenced)

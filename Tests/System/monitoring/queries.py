@@ -12,9 +12,11 @@ NEEDS_MORE = {
     "gotunnel_certificate_expiry_timestamp_seconds",
     "gotunnel_client_missing",
     "gotunnel_cluster_split",
+    "gotunnel_machine_risk",
     "gotunnel_peer_policy_differs",
 }
-"""Metrics that exist only under systemd, with a CA, while a client is missing, during a split, or while policies differ."""
+"""Metrics that exist only under systemd, with a CA, while a machine is missing or at risk, during a split, or while policies
+differ."""
 
 
 def dashboard_queries():

@@ -22,12 +22,13 @@
  * @typedef {CommonStatus & {kind: "server", role: string, leader: ?string, term: number, voters: string[], engine?: string,
  *   engine_warning?: string, etcd_endpoint?: string, waiting?: string, clients: number, peers: Peer[], services: Service[],
  *   workers: {online: number, offline: number}, servers?: string[], lost_votes?: string[], settings_problem?: string,
+ *   redundancy_waived?: boolean,
  *   policy_differences?: {server: string, keys: string[]}[], findings?: Finding[]}} ServerStatus
  * @typedef {CommonStatus & {kind: "client", links: Link[], forwards: Forward[], backup?: string,
  *   problems?: string[]}} ClientStatus
  * @typedef {ServerStatus | ClientStatus} Status
  *
- * @typedef {{server: string, linked: boolean, streams?: number, rtt_seconds?: number}} WorkerLink
+ * @typedef {{server: string, linked: boolean, streams?: number, rtt_seconds?: number, forwarded?: boolean}} WorkerLink
  * @typedef {{name: string, state: string, enrolled: boolean, last_seen: ?string, version: ?string, addr: ?string,
  *   bytes_in: number, bytes_out: number, links: WorkerLink[], node?: {addresses: string[], pod_cidrs: string[]},
  *   node_address?: string, build?: string, findings?: Finding[]}} Worker

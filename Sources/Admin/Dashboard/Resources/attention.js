@@ -56,10 +56,12 @@ export function expectedPeers({ name, peers, voters, servers }) {
 }
 
 /**
- * The API says `left` of a server that has stopped, which would read as the result of `gotunnelctl leave`.
+ * The words of `gotunnelctl nodes`. The API says `left` of a server that has stopped, which would read as the result of
+ * `gotunnelctl leave`.
  * @param {{state: string}} peer
  */
 export function peerState(peer) {
+  if (peer.state === "alive") return "online";
   return peer.state === "left" ? "offline" : peer.state;
 }
 

@@ -14,6 +14,7 @@ import { age, bitRate, bytes, clock, percentage, roundTrip, withProtocol } from 
  * @property {(status: import("./api.js").Status) => import("./dom.js").Column<Row>[]} columns
  * @property {(status: import("./api.js").Status, query: import("./api.js").Query) => Promise<import("./api.js").Page<Row>>}
  *   [load] for rows that need more than the resource
+ * @property {(rows: Row[]) => number} [countLines] for a layout that joins rows
  * @property {(columns: import("./dom.js").Column<Row>[], rows: Row[]) => Node} [layout] for more than one table
  */
 
@@ -42,7 +43,7 @@ export function layOut(list, columns, rows, emptyText) {
 /** @type {Record<string, string>} */
 const tones = {
   alive: "ok", active: "ok", online: "ok", up: "ok", ok: "ok", open: "ok", healthy: "ok", ready: "ok", notice: "first",
-  suspect: "warn", restarting: "warn", unlinked: "warn", waiting: "warn", opening: "warn", warning: "warn",
+  suspect: "warn", restarting: "warn", unlinked: "warn", waiting: "warn", opening: "warn", warning: "warn", forwarded: "warn",
   offline: "bad", dead: "bad", down: "bad", refused: "bad", unhealthy: "bad", "not ready": "bad", error: "bad", critical: "bad",
 };
 
@@ -100,7 +101,7 @@ const workers = {
     { title: "Worker", style: "name", isPlain: true, cell: (row) => worker(status, row.name) },
     { title: "State", isPlain: true, cell: (row) => badge(row.state) },
     { title: "Last seen", cell: lastSeen },
-    { title: "Links to", style: "text", cell: (row) => row.links.filter((l) => l.linked).map((l) => l.server).join(", ") },
+    { title: "Links to", style: "text", cell: linkedServers },
     { title: "Address", cell: (row) => row.addr || "" },
     { title: "Node", style: "text", isOptional: true, cell: ({ node }) => (node ? describeNode(node) : "") },
     { title: "In", style: "number", cell: (row) => bytes(row.bytes_in) },
@@ -109,6 +110,12 @@ const workers = {
     { title: "Findings", style: "number", isOptional: true, cell: ({ findings }) => (findings ? String(findings.length) : "") },
   ],
 };
+
+/** @param {import("./api.js").Worker} row */
+function linkedServers({ links }) {
+  return links.filter(({ linked }) => linked).map(({ server, forwarded }) => (forwarded ? `${server} (forwarded)` : server))
+    .join(", ");
+}
 
 /** @param {{addresses: string[], pod_cidrs: string[]}} node */
 function describeNode({ addresses, pod_cidrs: pods }) {
@@ -151,6 +158,7 @@ export const routes = {
     { ...reasonColumn, cell: note },
   ],
   layout: routeTables,
+  countLines: (rows) => mergeRoutes(rows).length,
 };
 
 /** This is enough for a Node's name, and its address and podCIDR in both families. */

@@ -80,7 +80,7 @@ function clusterTiles(status) {
     "div", { class: "tiles" },
     tile("Leader", leader || "none", [`term ${term}, ${engine || "no"} engine`], { tone: leader ? "" : "bad" }),
     quorumTile(status),
-    tile("Controllers", `${total - absent.length} of ${total}`, [absence || "all alive"], {
+    tile("Controllers", `${total - absent.length} of ${total}`, [absence || "all online"], {
       tone: absent.some(isDown) ? "bad" : absence && "warn",
     }),
     tile("Workers", `${count(online)} of ${count(online + offline)}`, [offline ? `${count(offline)} offline` : "none offline"], {
@@ -89,7 +89,8 @@ function clusterTiles(status) {
 }
 
 /** @param {ServerStatus} status */
-function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, lost_votes: lost = [], peers, name, leader }) {
+function quorumTile(status) {
+  const { engine, etcd_endpoint: endpoint, waiting, voters, lost_votes: lost = [], peers, name, leader } = status;
   if (engine === "etcd") {
     return tile("Quorum", endpoint && !waiting ? "in etcd" : "waiting", [endpoint || "etcd is not connected"], {
       tone: endpoint && !waiting ? "" : "bad",
@@ -102,7 +103,8 @@ function quorumTile({ engine, etcd_endpoint: endpoint, waiting, voters, lost_vot
   const detail = [`${alive.length} of ${voters.length} voters, ${needed} needed`];
   if (alive.length < needed) return tile("Quorum", "lost", detail, { tone: "bad" });
   if (!leader) return tile("Quorum", "electing", detail, { tone: "warn" });
-  if (alive.length === needed && needed < voters.length) return tile("Quorum", "at risk", detail, { tone: "warn" });
+  const isAccepted = needed === voters.length && (needed === 1 || status.redundancy_waived);
+  if (alive.length === needed && !isAccepted) return tile("Quorum", "at risk", detail, { tone: "warn" });
   return tile("Quorum", "held", detail);
 }
 

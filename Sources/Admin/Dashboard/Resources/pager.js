@@ -55,6 +55,11 @@ export class Pager {
     }
     const emptyText = `No ${list.title.toLowerCase()}${filter ? ` match “${filter}”` : ""}.`;
     this.show([layOut(list, list.columns(status), page.rows, emptyText), element("p", { class: "note" }, list.scope(status))]);
+    if (list.countLines && page.rows.length > 0) {
+      const lines = list.countLines(page.rows);
+      const range = page.total > page.rows.length ? `, with ${list.title.toLowerCase()} ${byId("range").textContent}` : "";
+      byId("range").textContent = `${count(lines)} ${lines === 1 ? "row" : "rows"}${range}`;
+    }
   }
 
   /** @param {number} step */
