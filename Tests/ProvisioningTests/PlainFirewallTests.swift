@@ -74,6 +74,46 @@ import Testing
         #expect(blocks.map(\.command) == (isClosed ? ["ufw allow 20080/tcp"] : []))
     }
 
+    /// The chains are those of firewalld 1.3, without the empty ones.
+    @Test(arguments: [(20_080, true), (22, false)]) func aMappedPortIsNamedInFirewalldsTerms(number: Int, isClosed: Bool) {
+        let nft = """
+            table inet firewalld {
+            chain filter_INPUT {
+            type filter hook input priority filter + 10; policy accept;
+            ct state { established, related } accept
+            ct status dnat accept
+            iifname "lo" accept
+            ct state invalid drop
+            jump filter_INPUT_ZONES
+            reject with icmpx admin-prohibited
+            }
+            chain filter_INPUT_ZONES {
+            iifname "gotunnel0" goto filter_IN_gotunnel0-client
+            goto filter_IN_public
+            }
+            chain filter_IN_gotunnel0-client {
+            accept
+            }
+            chain filter_IN_public {
+            jump filter_IN_policy_gotunnel-client
+            tcp dport 22 accept
+            ip6 daddr fe80::/64 udp dport 546 accept
+            meta l4proto { icmp, ipv6-icmp } accept
+            reject with icmpx admin-prohibited
+            }
+            chain filter_IN_policy_gotunnel-client {
+            ip saddr . meta mark @gotunnel-client accept
+            }
+            }
+            """
+        let listing = FirewallListing(iptables: "", nft: nft)
+        let blocks = PlainFirewall.blocks(of: [.init(number, .tcp, at: nil, isForEveryone: true)], uplink: "eth0", in: listing)
+        #expect(blocks.map { $0.command.hasSuffix("firewall-cmd --permanent --add-port=20080/tcp") } == (isClosed ? [true] : []))
+        #expect(Firewalld(.client).isActive(in: listing))
+        #expect(Firewalld(.client).hasRules(for: FirewallNeeds(mark: 0x1000, nodeNetwork: .client), in: listing))
+        #expect(!Firewalld(.server).hasRules(for: FirewallNeeds(nodeNetwork: .server), in: listing))
+    }
+
     @Test func aDaemonSeesInTheKernelWhetherUfwHasItsRules() {
         let ufw = Ufw(owner: "gotunnel-client")
         let needs = FirewallNeeds(mark: 0x1000, nodeNetwork: .client)

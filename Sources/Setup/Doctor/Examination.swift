@@ -108,7 +108,7 @@ package struct Examination: Sendable {
         let expiries =
             (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
 
-        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon)] + DaemonDiagnosis.boot(daemon)
+        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon)] + (await self.nextStart(daemon, FirewallNeeds(settings)))
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: settings.limits.clients)
         findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         var diagnosis: ServerDiagnosis = await ServerDiagnosis(
@@ -184,7 +184,8 @@ package struct Examination: Sendable {
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort)
         node.callBack = credentials.flatMap { CallBackProbe($0.link, among: diagnosis.servers) }
 
-        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)] + DaemonDiagnosis.boot(daemon)
+        var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)]
+        findings += await self.nextStart(daemon, FirewallNeeds(settings))
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: nil)
         findings += HostDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())
@@ -231,6 +232,12 @@ package struct Examination: Sendable {
 
     private func daemon(_ role: Role, _ admin: AdminSettings) async -> DaemonFacts {
         await HostProbe.daemon(role, config: self.configuration.path, socket: admin.socket, timeout: self.timeout)
+    }
+
+    private func nextStart(_ daemon: DaemonFacts, _ needs: FirewallNeeds) async -> [Finding] {
+        let facts: NextStartFacts = await NextStartProbe.facts(
+            daemon, needs: needs, environment: self.environment, timeout: self.timeout)
+        return DaemonDiagnosis.boot(daemon) + DaemonDiagnosis.nextStart(facts, of: daemon.role)
     }
 
     private func limits(_ daemon: DaemonFacts, _ stateDirectory: String, clientLimit: Int?) -> [Finding] {

@@ -5,6 +5,8 @@ import re
 import pytest
 from tunnelkit.hosts import ask
 
+from clusters import office
+from clusters.test_redundancy import closed_at_two_controllers
 from paths.lines import join, path, sending, set_up
 
 from .page import DESKTOP, Page, start_browser
@@ -109,4 +111,20 @@ def test_the_measured_paths_of_a_killed_worker_say_that_it_is_offline(programs, 
         page.activate("Paths")
         page.wait("#rows [data-label='Limited by']", lambda cells: set(cells) == {"w1 is offline"})
         page.capture("paths-offline")
+        page.assert_clean_console()
+
+
+def test_a_worker_that_depends_on_one_controller(programs, world):
+    office.lay_out(world, *office.INTERNAL)
+    office.set_up(world, *office.INTERNAL)
+    with start_browser() as browser, closed_at_two_controllers("198.51.100.11"):
+        world.wait("it is reported", lambda: "depends on c1" in world.must("c1", "nodes", "w1"))
+        page = Page(browser, world.children)
+        page.emulate(DESKTOP, "light")
+        browser.get(start_dashboard(programs, world.children, world["c1"].admin.path))
+        page.wait_for_text("#attention", "w1: redundancy: depends on c1")
+        page.capture("no-redundancy")
+        page.activate("w1")
+        page.wait("#worker [data-label='State']", lambda cells: cells[:3] == ["up", "forwarded", "forwarded"])
+        page.capture("no-redundancy-worker")
         page.assert_clean_console()

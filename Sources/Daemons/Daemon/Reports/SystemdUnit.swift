@@ -38,20 +38,33 @@ package struct SystemdUnit: Sendable {
 
     /// Nil if the unit starts at boot, or if nothing is known against that.
     package func obstacle(timeout: Duration) async -> Obstacle? {
-        // A child must not act as the service.
-        let environment: [String: String] = ProcessInfo.processInfo.environment.filter { name, _ in name == "PATH" }
-        // A machine may have the units' files and run no systemd.
-        guard access("/run/systemd/system", F_OK) == 0,
-            let answer = try? await Spawn.run(
-                ["systemctl", "is-enabled", "\(self.name).service"], environment: environment, searchesPath: true,
-                output: .captured(limit: 1 << 16), timeout: timeout)
-        else { return nil }
-        switch String(decoding: answer.output, as: UTF8.self).prefix(while: { !$0.isNewline }) {
+        switch await self.ask(["is-enabled"], timeout: timeout)?.prefix(while: { !$0.isNewline }) {
         case "disabled", "enabled-runtime": return .disabled
         case "masked": return .masked(untilBoot: false)
         case "masked-runtime": return .masked(untilBoot: true)
         default: return nil
         }
+    }
+
+    /// Whether the unit's next start would have neither root nor `CAP_NET_ADMIN`, as after the loss of its drop-in.
+    package func lacksNetAdmin(timeout: Duration) async -> Bool {
+        let properties = "--property=LoadState,User,AmbientCapabilities"
+        let lines: [Substring] = await self.ask(["show", properties], timeout: timeout)?.split(separator: "\n") ?? []
+        let isRoot: Bool = ["User=", "User=root", "User=0"].contains(where: lines.contains)
+        return lines.contains("LoadState=loaded") && !isRoot && !lines.contains { $0.contains("cap_net_admin") }
+    }
+
+    /// Returns what systemctl prints; nil without systemd.
+    private func ask(_ arguments: [String], timeout: Duration) async -> String? {
+        // A child must not act as the service.
+        let environment: [String: String] = ProcessInfo.processInfo.environment.filter { name, _ in name == "PATH" }
+        // A machine may have the units' files and run no systemd.
+        guard access("/run/systemd/system", F_OK) == 0,
+            let answer = try? await Spawn.run(
+                ["systemctl"] + arguments + ["\(self.name).service"], environment: environment, searchesPath: true,
+                output: .captured(limit: 1 << 16), timeout: timeout)
+        else { return nil }
+        return String(decoding: answer.output, as: UTF8.self)
     }
 
     package func describe(_ obstacle: Obstacle) -> String {

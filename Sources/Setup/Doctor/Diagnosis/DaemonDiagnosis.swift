@@ -72,6 +72,27 @@ enum DaemonDiagnosis {
         return [Finding(.daemon, .warning, unit.describe(obstacle), remedy: "run \(unit.command(toEnableDespite: obstacle))")]
     }
 
+    static func nextStart(_ facts: NextStartFacts, of role: Role) -> [Finding] {
+        let setup: String = role == .server ? "init or join" : "join"
+        let capability = Finding(
+            .daemon, .warning, "its unit no longer grants CAP_NET_ADMIN, so Kubernetes would lose the tunnel at the next start",
+            remedy: "repeat gotunnelctl \(setup), which writes the unit's drop-in again")
+        let secrets: [Finding] =
+            switch facts.secrets {
+            case .checked: []
+            case .copied(isOutdated: false):
+                [Finding(.configuration, .skipped, "only root can read the secrets that the next start will load")]
+            case .copied(isOutdated: true):
+                [
+                    Finding(
+                        .configuration, .warning, about: "\(PackageLayout.directory)/secrets",
+                        "a file was added or deleted since the daemon started, which only root can check",
+                        remedy: "run sudo gotunnelctl config check there; if that passes, restart the daemon")
+                ]
+            }
+        return (facts.lacksNetAdmin ? [capability] : []) + secrets
+    }
+
     private static func start(_ unit: SystemdUnit, despite obstacle: SystemdUnit.Obstacle?) -> String {
         let command: String = obstacle.map { unit.command(toEnableDespite: $0, starting: true) } ?? "systemctl start \(unit.name)"
         return "run \(command); if that fails, see journalctl -u \(unit.name)"
