@@ -40,6 +40,9 @@ struct DoctorCommand: AsyncParsableCommand {
     @Flag(help: .hidden)
     var forServer = false
 
+    @Flag(name: .shortAndLong, help: "At a terminal, also show each check that has passed, as a pipe does.")
+    var verbose = false
+
     @Flag(help: "Print JSON.")
     var json = false
 
@@ -90,7 +93,13 @@ struct DoctorCommand: AsyncParsableCommand {
         } catch let error as SettingsError {
             report = Examination.report(on: error)
         }
-        if json { Console.write(try AdminJSON.encode(report) + Array("\n".utf8)) } else { Console.write(report.text) }
+        if json {
+            try Console.write(json: report)
+        } else if let width = Console.width, !verbose {
+            Console.write(report.briefText(width: width))
+        } else {
+            Console.write(report.text)
+        }
         if let bundle { try await writeBundle(to: bundle, with: report, timeout: try parsedTimeout()) }
         if report.faults > 0 { throw ExitCode(1) }
     }

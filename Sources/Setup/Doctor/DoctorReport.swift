@@ -28,4 +28,7 @@ package struct DoctorReport: Sendable, Codable {
     }
 
     package var text: String { ReportText(self.daemons).text }
+
+    /// For a terminal of this width, on which a healthy report fits one screen.
+    package func briefText(width: Int) -> String { ReportText(self.daemons).brief(width: width) }
 }

@@ -1,3 +1,4 @@
+import AdminModel
 import Support
 
 /// Lays a report out so that its end says all that matters: what passed, then the warnings, then the faults. Pure.
@@ -8,20 +9,91 @@ struct ReportText {
         var headings: [String]
     }
 
-    private let sections: [(heading: String, findings: [Finding])]
+    /// A screen of 24 lines, less the progress line of `--nodes`, a summary of two lines and the next prompt.
+    private static let linesForParagraphs: Int = 20
+    /// So few rows take no more room than their summary.
+    private static let fewPassed: Int = 2
+
+    private let sections: [DoctorReport.Section]
 
     init(_ sections: [DoctorReport.Section]) {
-        self.sections = sections.map { (Self.heading(of: $0), Self.merged($0.checks)) }
+        self.sections = sections.map { section in
+            var merged: DoctorReport.Section = section
+            merged.checks = Self.merged(section.checks)
+            return merged
+        }
     }
 
+    /// Has a row for every finding.
     var text: String {
+        let paragraphs: [[String]] = self.sections.compactMap { section in
+            let lines: [String] = section.checks.filter { $0.status == .ok || $0.status == .skipped }.map(Self.line)
+            return lines.isEmpty ? nil : [Self.heading(of: [section])] + lines
+        }
+        return self.text(after: paragraphs, endingWith: nil)
+    }
+
+    /// Only names the checks that have passed. The machines that were asked share a paragraph, however many they are.
+    func brief(width: Int) -> String {
+        let groups: [[DoctorReport.Section]] = self.sections.map(\.config).withoutDuplicates().map { config in
+            self.sections.filter { $0.config == config }
+        }
+        let openings: [[String]] = groups.map { [Self.heading(of: $0)] + Self.passed(in: $0) }
+        // The skipped checks get what is left. A paragraph may end with a row that counts the rest, and an empty line follows.
+        var room: Int = Self.linesForParagraphs - openings.joined().reduce(0) { $0 + Self.height(of: $1, width: width) }
+        room -= 2 * groups.count
+        var paragraphs: [[String]] = []
+        for (group, opening) in zip(groups, openings) {
+            let lines: [String] = opening + Self.skipped(in: group, width: width, room: &room)
+            if lines.count > 1 { paragraphs.append(lines) }
+        }
+        return self.text(after: paragraphs, endingWith: paragraphs.last?.first)
+    }
+
+    private static func passed(in group: [DoctorReport.Section]) -> [String] {
+        let findings: [Finding] = group.flatMap(\.checks)
+        let passed: [Finding] = findings.filter { $0.status == .ok }
+        if passed.isEmpty || (group.count == 1 && passed.count <= Self.fewPassed) { return passed.map(Self.line) }
+        let doubted = Set<Finding.Check>(findings.filter { $0.status != .ok }.map(\.check))
+        let checks: [Finding.Check] = Finding.Check.allCases.filter(Set(passed.map(\.check)).contains)
+        let whole: String = checks.filter { !doubted.contains($0) }.map(\.rawValue).joined(separator: ", ")
+        let partial: String = checks.filter(doubted.contains).map(\.rawValue).joined(separator: ", ")
+        let parts: [String] = [whole, partial.isEmpty ? "" : "in part: \(partial)", "--verbose shows each"]
+        return [Self.label(.ok) + parts.filter { !$0.isEmpty }.joined(separator: "; ")]
+    }
+
+    /// - Parameter room: the lines of the screen that are left for these rows.
+    private static func skipped(in group: [DoctorReport.Section], width: Int, room: inout Int) -> [String] {
+        let findings: [Finding] = group.flatMap { section -> [Finding] in
+            section.checks.filter { $0.status == .skipped }.map { finding in
+                guard group.count > 1, let name = section.name else { return finding }
+                let subject: String = finding.subject.map { "\(name) (\($0))" } ?? name
+                return finding.reworded(.skipped, about: subject, finding.message, remedy: finding.remedy)
+            }
+        }
+        let rows: [String] = Self.merged(findings).map(Self.line)
+        var shown: [String] = []
+        for row in rows {
+            let height: Int = Self.height(of: row, width: width)
+            guard height <= room else { break }
+            room -= height
+            shown.append(row)
+        }
+        let rest: Int = rows.count - shown.count
+        return rest == 0 ? shown : shown + [Self.label(.skipped) + "\(rest) more, which --verbose shows"]
+    }
+
+    private static func height(of line: String, width: Int) -> Int {
+        LineWrapper(width: width).wrap(line).split(separator: "\n").count
+    }
+
+    /// Adds the warnings, the faults and the summary.
+    /// - Parameter heading: that of the last paragraph, if problems may continue it.
+    private func text(after opening: [[String]], endingWith heading: String?) -> String {
         let warnings: [Problem] = self.problems(.warning)
         let faults: [Problem] = self.problems(.fault)
-        var paragraphs: [[String]] = self.sections.compactMap { heading, findings in
-            let lines: [String] = findings.filter { $0.status == .ok || $0.status == .skipped }.map(Self.line)
-            return lines.isEmpty ? nil : [heading] + lines
-        }
-        var headings: [String]?
+        var paragraphs: [[String]] = opening
+        var headings: [String]? = heading.map { [$0] }
         for problem in warnings + faults {
             if problem.headings != headings { paragraphs.append([problem.headings.joined(separator: ", ")]) }
             headings = problem.headings
@@ -34,8 +106,9 @@ struct ReportText {
     private func problems(_ status: Finding.Status) -> [Problem] {
         var problems: [Problem] = []
         var places: [String: Int] = [:]
-        for (heading, findings) in self.sections {
-            for finding in findings where finding.status == status {
+        for section in self.sections {
+            let heading: String = Self.heading(of: [section])
+            for finding in section.checks where finding.status == status {
                 if let place = places[Self.line(of: finding)] {
                     problems[place].headings.append(heading)
                 } else {
@@ -48,7 +121,7 @@ struct ReportText {
     }
 
     private func summary(faults: Int, warnings: Int) -> String {
-        let skipped: [Finding.Check] = self.sections.flatMap(\.findings).filter { $0.status == .skipped }.map(\.check)
+        let skipped: [Finding.Check] = self.sections.flatMap(\.checks).filter { $0.status == .skipped }.map(\.check)
         let unchecked: String = Finding.Check.allCases.filter(skipped.contains).map(\.rawValue).joined(separator: ", ")
         return "\(counted(faults, "fault")), \(counted(warnings, "warning")), \(skipped.count) skipped"
             + (unchecked.isEmpty ? "" : "; not checked: \(unchecked)")
@@ -75,15 +148,25 @@ struct ReportText {
         }
     }
 
-    private static func heading(of section: DoctorReport.Section) -> String {
-        let daemon: String = [section.role, section.name].compactMap(\.self).joined(separator: " ")
-        return PrintableText.clean(daemon.isEmpty ? section.config : "\(daemon) (\(section.config))", limit: 1_000)
+    /// - Parameter group: sections with the same `config`.
+    private static func heading(of group: [DoctorReport.Section]) -> String {
+        let config: String = group.first?.config ?? ""
+        let daemons: [String] = group.map { [$0.role, $0.name].compactMap(\.self).joined(separator: " ") }.filter { !$0.isEmpty }
+        return PrintableText.clean(
+            daemons.isEmpty ? config : "\(PrintableText.list(daemons, limit: 4)) (\(config))", limit: 1_000)
     }
 
     private static func line(of finding: Finding) -> String {
-        func padded(_ word: String, to width: Int) -> String { word + String(repeating: " ", count: width - word.count) }
-        let status: String = finding.status == .fault ? "FAULT" : finding.status.rawValue
-        return "  " + padded(status, to: 9) + padded(finding.check.rawValue, to: 15) + (finding.subject.map { "\($0): " } ?? "")
-            + finding.message + (finding.remedy.map { "; \($0)" } ?? "")
+        let subject: String = finding.subject.map { "\($0): " } ?? ""
+        let remedy: String = finding.remedy.map { "; \($0)" } ?? ""
+        return Self.label(finding.status) + Self.padded(finding.check.rawValue, to: 15) + subject + finding.message + remedy
+    }
+
+    private static func label(_ status: Finding.Status) -> String {
+        "  " + Self.padded(status == .fault ? "FAULT" : status.rawValue, to: 9)
+    }
+
+    private static func padded(_ word: String, to width: Int) -> String {
+        word + String(repeating: " ", count: width - word.count)
     }
 }
