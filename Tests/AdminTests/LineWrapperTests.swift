@@ -32,4 +32,13 @@ import Testing
         let words: [Substring] = LineWrapper(width: width).wrap(text).split(whereSeparator: \.isWhitespace)
         #expect(words == text.split(whereSeparator: \.isWhitespace))
     }
+
+    @Test(arguments: ["Usage:", "USAGE:"]) func aUsageLineBreaksBetweenOptions(label: String) {
+        #expect(
+            self.wrapped("\(label) gotunnelctl invite [<name>] [--ttl <duration>] [--replace] --socket <path>") == """
+                \(label) gotunnelctl invite [<name>]
+                       [--ttl <duration>] [--replace]
+                       --socket <path>
+                """)
+    }
 }

@@ -10,7 +10,7 @@ import Testing
         let direct = [0.001, 0.005].map { PingProbe(path: ["w1", "w2"], rttSeconds: $0, reason: nil) }
         #expect(
             PingText.summary(of: [direct[0], relayed, direct[1]]) == """
-                w1 > c1 > w2: 0 of 1 answered (not direct: dialling)
+                w1 > c1 > w2: 0 of 1 answered (relayed by a controller; not direct: dialling)
                 w1 > w2: 2 of 2 answered, min 1.0 ms, avg 3.0 ms, max 5.0 ms
 
                 """)

@@ -56,7 +56,7 @@ import Testing
 
     @Test func aTerminalGetsOneDestinationALineAndTheReasonBelow() {
         let rows: [RouteRow] =
-            self.node("w4", "198.19.0.4", via: nil, reason: "not linked")
+            self.node("w4", "198.19.0.4", via: nil, reason: "not linked") + self.node("c1", "10.0.0.11", via: .direct)
             + [RouteRow(path: "w1 > w3", problem: "NAT"), RouteRow(path: "w1 > w5", problem: "NAT")]
         #expect(
             RouteTables.text(of: rows, isForTerminal: true) == """
@@ -66,9 +66,13 @@ import Testing
                   not linked
 
                 PATH     VIA
-                w1 > w3  servers
-                w1 > w5  servers
-                  NAT
+                w1 > w3  relayed by a controller
+                w1 > w5  relayed by a controller
+                  not direct: NAT
+
+                DESTINATION  VIA
+                c1           this controller's network
+                10.0.0.11    this controller's network
 
                 """)
     }

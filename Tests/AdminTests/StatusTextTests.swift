@@ -94,4 +94,19 @@ import Testing
 
                 """)
     }
+
+    @Test func aLongEventDoesNotWidenTheOthers() {
+        let rows = [
+            EventRow(id: 2, time: Samples.time, level: "info", message: "started", fields: ["name": "c1"]),
+            EventRow(id: 1, time: Samples.time, level: "info", message: "a much longer message", fields: [:]),
+        ]
+        #expect(
+            Tables.events(rows, isForTerminal: false).render() == """
+                TIME                  LEVEL  EVENT  FIELDS
+                2025-01-31T09:05:07Z  info   started  name=c1
+                2025-01-31T09:05:07Z  info   a much longer message  -
+
+                """)
+        #expect(Tables.events(rows, isForTerminal: true).render().contains("info   started\n  name=c1\n2025"))
+    }
 }

@@ -41,6 +41,13 @@ import Testing
         table.add(["x\u{1b}[2J\ny", "2", "surplus"])
         #expect(table.render() == "A        B\nonly     -\nx?[2J?y  2\n")
     }
+
+    @Test func reasonsThatDoNotFitMoveBelowTheirRows() {
+        var table = Table([.init("NAME"), .reason])
+        for row in [["a", "it is refused; open it"], ["b", "it is refused; open it"], ["c", ""]] { table.add(row) }
+        #expect(table.render(width: 28) == table.render())
+        #expect(table.render(width: 27) == "NAME\na\n  it is refused; open it\nb\n  for the same reason\nc\n")
+    }
 }
 
 @Suite struct HumanTextTests {

@@ -15,7 +15,7 @@ package enum NodesText {
         case finding = "FINDING"
     }
 
-    /// A terminal that is too narrow loses these, the first one first.
+    /// A terminal that is too narrow loses these, the first one first, once the columns that say nothing are gone.
     private static let dispensable: [Column] = [.path, .vote, .version, .role]
 
     /// Cuts nothing. A terminal gets the columns that fit, and all findings below them; a pipe gets one line for each machine.
@@ -23,17 +23,24 @@ package enum NodesText {
     /// - Parameter width: the terminal's width; nil for a pipe.
     package static func list(_ rows: [NodeRow], width: Int?) -> String {
         guard let width else { return self.table(rows, without: []).render() }
-        var omitted: [Column] = []
-        for column in self.dispensable where self.table(rows, without: omitted + [.finding]).width > width {
+        let empty: [Column] = Column.allCases.filter { column in rows.allSatisfy { self.cell(column, of: $0) == nil } }
+        let versions = Set<String>(rows.compactMap(self.version))
+        let uninformative: [Column] = empty + (versions.count == 1 ? [.version] : [])
+        var omitted: [Column] = [.finding]
+        for column in uninformative + self.dispensable where self.table(rows, without: omitted).width > width {
             omitted.append(column)
         }
         var findings = Table([.init("NAME"), .init("FINDING")])
         for row in rows {
             for finding in row.findings { findings.add([row.name, finding.text]) }
         }
-        var text: String = self.table(rows, without: omitted + [.finding]).render()
-        if !omitted.isEmpty {
-            text += "(no room for \(omitted.map(\.rawValue).joined(separator: ", ")); see gotunnelctl nodes NAME)\n"
+        var text: String = self.table(rows, without: omitted).render()
+        if omitted.contains(.version), versions.count == 1, let version = versions.first {
+            text += "(all versions are \(PrintableText.clean(version)))\n"
+        }
+        let lost: [Column] = self.dispensable.filter { omitted.contains($0) && !uninformative.contains($0) }
+        if !lost.isEmpty {
+            text += "(no room for \(lost.map(\.rawValue).joined(separator: ", ")); see gotunnelctl nodes NAME)\n"
         }
         return findings.isEmpty ? text : text + "\n" + findings.render()
     }

@@ -28,7 +28,7 @@ package enum PingText {
     }
 
     private static func note(on probe: PingProbe) -> String? {
-        if let reason = probe.relayReason { return "not direct: \(reason)" }
+        if let reason = probe.relayReason { return "relayed by a controller; not direct: \(reason)" }
         if let address = probe.address { return "direct, at \(address): \(probe.choice ?? "")" }
         guard probe.reason == nil, let address = probe.untunnelledAddress else { return nil }
         return "at \(address), without the tunnel"

@@ -28,6 +28,7 @@ package enum RouteTables {
         var others = Table([.init("DESTINATION"), .init("VIA")])
         for line in self.lines(of: rows) {
             let row: RouteRow = line.first
+            let via: String = isForTerminal ? self.viaForPeople(of: row) : self.via(of: row)
             func add(_ cells: [String], reason: String?, to table: inout Table) {
                 guard isForTerminal else {
                     table.add([line.destinations.joined(separator: ", ")] + cells + [reason ?? ""])
@@ -38,11 +39,12 @@ package enum RouteTables {
                 }
             }
             if row.state == .ok, row.kind == .path, row.via != .listener {
-                add([self.via(of: row)], reason: row.note, to: &paths)
+                let isRelayed: Bool = isForTerminal && row.via == .servers
+                add([via], reason: isRelayed ? row.note.map { "not direct: \($0)" } : row.note, to: &paths)
             } else if row.state == .ok, row.reason == nil {
-                add([self.via(of: row)], reason: nil, to: &others)
+                add([via], reason: nil, to: &others)
             } else {
-                add([self.via(of: row), row.state.rawValue], reason: row.reason, to: &attention)
+                add([via, row.state.rawValue], reason: row.reason, to: &attention)
             }
         }
         return [attention, paths, others].filter { !$0.isEmpty }.map { $0.render() }.joined(separator: "\n")
@@ -54,6 +56,15 @@ package enum RouteTables {
         case .direct?: row.kind == .path ? "direct link" : "no tunnel"
         case .listener?: "this worker's listener"
         default: row.via?.description ?? ""
+        }
+    }
+
+    /// In a list of healthy routes, `no tunnel` and `servers` with a failed dial would read as faults.
+    private static func viaForPeople(of row: RouteRow) -> String {
+        switch row.via {
+        case .direct? where row.kind != .path: "this controller's network"
+        case .servers? where row.kind == .path: "relayed by a controller"
+        default: self.via(of: row)
         }
     }
 

@@ -1,17 +1,16 @@
 import AdminModel
 import Support
 
-/// The plain-text output of `gotunnelctl status`.
+/// The output of `gotunnelctl status` into a pipe. Scripts read it, so its layout stays; a terminal gets `StatusScreen`.
 package enum StatusText {
-    /// - Parameter width: the terminal's width; `nil` truncates nothing.
-    package static func render(_ status: DaemonStatus, width: Int? = nil) -> String {
+    package static func render(_ status: DaemonStatus) -> String {
         switch status {
-        case .server(let server): render(server, width)
-        case .client(let client): render(client, width)
+        case .server(let server): render(server)
+        case .client(let client): render(client)
         }
     }
 
-    private static func render(_ status: ServerStatus, _ width: Int?) -> String {
+    private static func render(_ status: ServerStatus) -> String {
         var lines = [
             headline(
                 status.name, "server \(status.version), \(status.role.rawValue)", status.ready, status.reason, status.draining)
@@ -23,43 +22,50 @@ package enum StatusText {
         let own =
             ["clients \(status.clients)   streams \(status.streams)   \(sessions(status.sessions))"] + process(status.process)
         lines += ["this server:"] + own.map { "  " + $0 }
-        if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
-        if let split = status.split, !split.suspended {
-            lines.append("WARNING: " + PrintableText.clean("\(split.message); \(split.remedy)", limit: 1_000))
-        }
-        if let warning = status.engineWarning { lines.append("WARNING: \(PrintableText.clean(warning))") }
-        let warnings =
-            (status.lostVotes ?? []).map { "\($0) has lost its vote; run gotunnelctl cluster add \($0)" }
-            + [status.workers?.warning, status.settingsProblem].compactMap(\.self)
-            + (status.policyDifferences ?? []).map(\.description)
-        lines += warnings.map { "WARNING: \(PrintableText.clean($0, limit: 1_000))" }
-        var text = lines.joined(separator: "\n") + "\n"
-        if !status.peers.isEmpty { text += "\n" + Tables.peers(status.peers).render(width: width) }
-        if !status.services.isEmpty { text += "\n" + Tables.services(status.services).render(width: width) }
+        var text = (lines + warnings(of: status)).joined(separator: "\n") + "\n"
+        if !status.peers.isEmpty { text += "\n" + Tables.peers(status.peers, isForTerminal: false).render() }
+        if !status.services.isEmpty { text += "\n" + Tables.services(status.services).render() }
         return text
     }
 
-    private static func render(_ status: ClientStatus, _ width: Int?) -> String {
+    private static func render(_ status: ClientStatus) -> String {
         var lines: [String] = [headline(status.name, "client \(status.version)", status.ready, status.reason, status.draining)]
         if let address = status.nodeAddress { lines.append("node address \(PrintableText.clean(address))") }
         lines.append("streams \(status.streams)   \(sessions(status.sessions))")
-        var text = (lines + process(status.process)).joined(separator: "\n") + "\n"
-        if let reason = status.backup { text += "backup: \(PrintableText.clean(reason))\n" }
-        for problem in status.problems ?? [] { text += "WARNING: \(PrintableText.clean(problem, limit: 1_000))\n" }
-        if status.stateInMemory == true { text += "state in memory: state_dir is on a read-only file system\n" }
-        if !status.links.isEmpty { text += "\n" + Tables.links(status.links).render(width: width) }
-        if !status.forwards.isEmpty { text += "\n" + Tables.forwards(status.forwards).render(width: width) }
-        if !status.exposures.isEmpty { text += "\n" + Tables.exposures(status.exposures).render(width: width) }
+        var text = (lines + process(status.process) + warnings(of: status)).joined(separator: "\n") + "\n"
+        if !status.links.isEmpty { text += "\n" + Tables.links(status.links).render() }
+        if !status.forwards.isEmpty { text += "\n" + Tables.forwards(status.forwards).render() }
+        if !status.exposures.isEmpty { text += "\n" + Tables.exposures(status.exposures).render() }
         return text
     }
 
+    static func warnings(of status: ServerStatus) -> [String] {
+        var lines: [String] = []
+        if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
+        if let split = status.split, !split.suspended { lines.append(warning("\(split.message); \(split.remedy)")) }
+        let lostVotes: [String] = (status.lostVotes ?? []).map { "\($0) has lost its vote; run gotunnelctl cluster add \($0)" }
+        let problems: [String?] = [status.engineWarning] + lostVotes + [status.workers?.warning, status.settingsProblem]
+        let differences: [String] = (status.policyDifferences ?? []).map(\.description)
+        return lines + (problems.compactMap(\.self) + differences).map(warning)
+    }
+
+    static func warnings(of status: ClientStatus) -> [String] {
+        var lines: [String] = []
+        if let reason = status.backup { lines.append("backup: \(PrintableText.clean(reason))") }
+        lines += (status.problems ?? []).map(warning)
+        if status.stateInMemory == true { lines.append("state in memory: state_dir is on a read-only file system") }
+        return lines
+    }
+
+    static func warning(_ text: String) -> String { "WARNING: \(PrintableText.clean(text, limit: 1_000))" }
+
     private static func headline(_ name: String, _ what: String, _ ready: Bool, _ reason: String?, _ draining: Bool) -> String {
-        let state = ready ? "ready" : "NOT READY" + (reason.map { ": \(PrintableText.clean($0))" } ?? "")
+        let state = ready ? "ready" : "NOT READY" + (reason.map { ": \(PrintableText.clean($0, limit: 1_000))" } ?? "")
         let more = draining && reason != "draining" ? ", draining" : ""
         return "\(PrintableText.clean(name)): \(PrintableText.clean(what)), \(state)\(more)"
     }
 
-    private static func sessions(_ totals: SessionTotals) -> String {
+    static func sessions(_ totals: SessionTotals) -> String {
         "sessions \(totals.linked) linked, \(totals.waiting) waiting   resumes \(totals.resumes)"
             + (totals.resumes > 0 ? " (\(HumanText.bytes(totals.resumedBytes)) sent again)" : "")
     }
@@ -72,7 +78,7 @@ package enum StatusText {
             + (etcd ? "   etcd \(PrintableText.clean(status.etcdEndpoint ?? "not connected"))" : "")
     }
 
-    private static func process(_ process: ProcessStatus) -> [String] {
+    static func process(_ process: ProcessStatus) -> [String] {
         let usage =
             "up \(HumanText.duration(process.uptimeSeconds))   buffers \(HumanText.bytes(process.memoryBytes))"
             + " of \(HumanText.bytes(process.memoryBudgetBytes))   resident \(HumanText.bytes(process.residentBytes))"

@@ -3,13 +3,15 @@ import Support
 
 /// The tables of the commands, one function for each kind of row.
 package enum Tables {
-    package static func peers(_ rows: [PeerStatus]) -> Table {
+    package static func peers(_ rows: [PeerStatus], isForTerminal: Bool) -> Table {
         let hasReasons = rows.contains { $0.reason != nil }
         let columns: [Table.Column] = [.init("PEER"), .init("ADDR"), .init("STATE"), .init("RTT", .right), .init("VERSION")]
-        var table = Table(columns + (hasReasons ? [.init("REASON")] : []))
+        var table = Table(columns + (hasReasons ? [.reason] : []))
         for row in rows {
             let version: String = Version.exact(row.version ?? "", build: row.build)
-            let cells = [row.name, row.addr, row.state.rawValue, HumanText.roundTrip(row.rttSeconds), version]
+            // People read the word of `nodes`. Scripts wait for `alive`.
+            let state: String = isForTerminal && row.state == .alive ? NodeRow.State.online.rawValue : row.state.rawValue
+            let cells = [row.name, row.addr, state, HumanText.roundTrip(row.rttSeconds), version]
             table.add(cells + (hasReasons ? [row.reason ?? ""] : []))
         }
         return table
@@ -63,7 +65,7 @@ package enum Tables {
 
     package static func exposures(_ rows: [ExposureRow]) -> Table {
         var table = Table([
-            .init("CLIENT"), .init("EXPOSURE"), .init("PORT", .right), .init("HEALTHY"), .init("SERVERS"), .init("REASON"),
+            .init("CLIENT"), .init("EXPOSURE"), .init("PORT", .right), .init("HEALTHY"), .init("SERVERS"), .reason,
         ])
         for row in rows {
             table.add([
@@ -111,35 +113,42 @@ package enum Tables {
         return table
     }
 
-    package static func events(_ rows: [EventRow]) -> Table {
-        var table = Table([.init("TIME"), .init("LEVEL"), .init("EVENT"), .init("FIELDS")])
+    /// A terminal gets the fields below their event.
+    package static func events(_ rows: [EventRow], isForTerminal: Bool) -> Table {
+        let columns: [Table.Column] = [.init("TIME"), .init("LEVEL"), .init("EVENT", .ragged)]
+        var table = Table(columns + (isForTerminal ? [] : [.init("FIELDS")]))
         for row in rows {
             let fields = row.fields.map { $1.contains(" ") ? "\($0)=\"\($1)\"" : "\($0)=\($1)" }.sorted()
-            table.add([row.time.description.prefix(19) + "Z", row.level, row.message, fields.joined(separator: " ")])
+            let text: String = fields.joined(separator: " ")
+            let time: String = row.time.description.prefix(19) + "Z"
+            table.add([time, row.level, row.message, text], note: isForTerminal && !text.isEmpty ? text : nil)
         }
         return table
     }
 
-    package static func links(_ rows: [LinkStatus]) -> Table {
-        var table = Table([.init("SERVER"), .init("ADDR"), .init("LINK"), .init("RTT", .right), .init("SINCE"), .init("REASON")])
+    /// - Parameter now: turns the time stamps into ages, which are shorter.
+    package static func links(_ rows: [LinkStatus], now: Timestamp? = nil) -> Table {
+        var table = Table([.init("SERVER"), .init("ADDR"), .init("LINK"), .init("RTT", .right), .init("SINCE"), .reason])
         for row in rows {
+            let age: String? = now.map { "\(HumanText.duration($0.seconds(since: row.since))) ago" }
+            // To the second: `2025-01-31T09:05:07Z`.
+            let time: String = row.since.description.prefix(19) + "Z"
             table.add([
-                row.server ?? "", row.addr, row.state.rawValue, HumanText.roundTrip(row.rttSeconds),
-                // To the second: `2025-01-31T09:05:07Z`.
-                row.since.description.prefix(19) + "Z", row.reason ?? "",
+                row.server ?? "", row.addr, row.state.rawValue, HumanText.roundTrip(row.rttSeconds), age ?? time,
+                row.reason ?? "",
             ])
         }
         return table
     }
 
     package static func forwards(_ rows: [ForwardStatus]) -> Table {
-        var table = Table([.init("FORWARD"), .init("SERVICE"), .init("HEALTHY"), .init("REASON")])
+        var table = Table([.init("FORWARD"), .init("SERVICE"), .init("HEALTHY"), .reason])
         for row in rows { table.add([row.listen + suffix(row.protocol), row.service, yes(row.healthy), row.reason ?? ""]) }
         return table
     }
 
     package static func exposures(_ rows: [ExposureStatus]) -> Table {
-        var table = Table([.init("EXPOSURE"), .init("TARGET"), .init("PORT", .right), .init("HEALTHY"), .init("REASON")])
+        var table = Table([.init("EXPOSURE"), .init("TARGET"), .init("PORT", .right), .init("HEALTHY"), .reason])
         for row in rows {
             table.add([row.name, row.target, port(row.port, row.protocol, row.bind), yes(row.healthy), row.reason ?? ""])
         }

@@ -1,7 +1,7 @@
 /// Breaks the long lines of a text at spaces, so that a terminal does not break them inside a word. Pure.
 ///
 /// What the user may copy stays on one line, however long: a word, a command within a sentence, and an indented block after an
-/// empty line.
+/// empty line. A usage line is broken between its options.
 package struct LineWrapper: Sendable {
     /// A command begins with one of these, unless an article makes it a noun, or follows the word `run`.
     private static let programs: Set<Substring> = [
@@ -12,6 +12,7 @@ package struct LineWrapper: Sendable {
         "a", "an", "the", "this", "that", "it", "its", "and", "or", "then", "if", "there", "here", "first", "is",
     ]
     private static let punctuation: String = ",;:.?)"
+    private static let usageLabel: String = "usage: "
 
     private let width: Int
 
@@ -30,8 +31,9 @@ package struct LineWrapper: Sendable {
     }
 
     private func lines(of line: Substring) -> [String] {
-        let margin: Int = self.margin(of: line)
-        let units: [String] = Self.units(in: line.dropFirst(margin))
+        let isUsage: Bool = line.lowercased().hasPrefix(Self.usageLabel)
+        let margin: Int = isUsage ? Self.usageLabel.count : self.margin(of: line)
+        let units: [String] = isUsage ? Self.options(in: line.dropFirst(margin)) : Self.units(in: line.dropFirst(margin))
         var lines: [String] = [line.prefix(margin) + (units.first ?? "")]
         for unit in units.dropFirst() {
             if lines[lines.count - 1].count + 1 + unit.count <= self.width {
@@ -67,6 +69,19 @@ package struct LineWrapper: Sendable {
             rest = rest.dropFirst(count)
         }
         return units
+    }
+
+    /// Returns the command of a usage line, and then each option with its value: `--dir <dir>` or `[--ttl <duration>]`.
+    private static func options(in usage: Substring) -> [String] {
+        var options: [String] = []
+        for word in usage.split(separator: " ") {
+            if let last = options.indices.last, !word.hasPrefix("["), !word.hasPrefix("-") {
+                options[last] += " " + word
+            } else {
+                options.append(String(word))
+            }
+        }
+        return options
     }
 
     /// Returns how many of the first words belong to one command.

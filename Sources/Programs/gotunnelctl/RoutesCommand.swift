@@ -13,10 +13,10 @@ struct Routes: AsyncParsableCommand {
         discussion: """
             First comes what needs attention: routes that are offline or refused, or have a side effect. Then come the paths \
             between workers, by a direct link or through the servers, and those to workers that a controller dials. Last are \
-            all other destinations; "no tunnel" means that a controller reaches one over its own network.
+            all other destinations.
 
-            In a pipe, destinations that are reached in the same way share a line. For --json, --filter, --offset and \
-            --limit, each is a row.
+            In a pipe, destinations that are reached in the same way share a line, and "no tunnel" stands for this \
+            controller's network. For --json, --filter, --offset and --limit, each destination is a row.
             """)
 
     @OptionGroup var connection: Connection

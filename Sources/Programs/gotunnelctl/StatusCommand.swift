@@ -8,12 +8,15 @@ struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Show this machine's readiness, links and services.",
         usage: """
-            gotunnelctl status [--socket <path>] [--json]
+            gotunnelctl status [--socket <path>] [--json] [--verbose]
                                [--watch] [--interval <duration>]
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+
+    @Flag(name: .shortAndLong, help: "At a terminal, also show the counters, memory and TLS library, as a pipe does.")
+    var verbose = false
 
     @Flag(help: "Refresh until interrupted.")
     var watch = false
@@ -48,8 +51,11 @@ struct Status: AsyncParsableCommand {
     private func show(_ client: AdminClient) async throws {
         if output.json {
             Console.write(try await client.raw("/v1/status"))
+        } else if let width = Console.width {
+            let status: DaemonStatus = try await client.status()
+            Console.write(clear + StatusScreen(width: width, isVerbose: verbose, now: .now()).text(of: status))
         } else {
-            Console.write(clear + StatusText.render(try await client.status(), width: Console.width))
+            Console.write(StatusText.render(try await client.status()))
         }
     }
 }

@@ -94,7 +94,7 @@ struct Peers: TableCommand {
         return try await connection.client.list(Self.resource, selection.query)
     }
 
-    func table(of rows: [PeerStatus]) -> Table { Tables.peers(rows) }
+    func table(of rows: [PeerStatus]) -> Table { Tables.peers(rows, isForTerminal: Console.isTerminal) }
 }
 
 struct Clients: TableCommand {
@@ -150,7 +150,10 @@ struct Events: TableCommand {
     @OptionGroup var output: Output
     @OptionGroup var selection: Selection
 
-    func table(of rows: [EventRow]) -> Table { Tables.events(rows) }
+    func table(of rows: [EventRow]) -> Table { Tables.events(rows, isForTerminal: Console.isTerminal) }
+
+    /// A long message is wrapped, and not truncated.
+    func run() async throws { try selection.print(try await fetch(), of: Self.resource, output) { table(of: $0).render() } }
 }
 
 /// Prints a table, truncated to fit only on a terminal. An empty one becomes a note on standard error, so `wc -l` counts 0.

@@ -143,7 +143,7 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     assert world.reaches("w1", "w3")
     assert world.is_direct("w1", "w2")
     assert "w1 > c1 > w3: " in (relayed := world.type("w1", "ping", "w3").stdout)
-    assert f"(not direct: {W2}:{PORT}: another machine answers" in relayed
+    assert f"(relayed by a controller; not direct: {W2}:{PORT}: another machine answers" in relayed
     assert f"(direct, at {W2}: it is on the same LAN)" in world.type("w1", "ping", "w2").stdout
     assert world["w2"].admin.counter('gotunnel_handshake_failures_total{reason="authentication"}') == refused
     assert "wrong or unknown token" not in world.children.log_path("w2").read_text()
