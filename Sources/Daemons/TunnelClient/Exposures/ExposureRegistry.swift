@@ -13,10 +13,19 @@ import TunnelWire
 
 /// The client's exposures: their targets' health, the servers' registration results, and the target for each stream.
 final class ExposureRegistry: Sendable {
+    enum FirstAnswer: Sendable, Equatable {
+        case untried
+        case missing(reason: String)
+        case received
+    }
+
     struct Entry: Sendable {
         let settings: ExposureSettings
         let target: DialTarget
         var health: HealthTracker
+        /// `health` trusts a new target for two intervals, so that one that starts after the client is not withdrawn. The status
+        /// should not call it healthy meanwhile.
+        var firstAnswer: FirstAnswer = .untried
         /// Registration errors, by server name.
         var problems: [String: String] = [:]
         /// The servers that have answered a registration with these settings.
@@ -52,10 +61,24 @@ final class ExposureRegistry: Sendable {
         /// The mapped port; nil while there is none.
         var port: Int? { self.settings.remotePort == 0 ? self.chosenPort : self.settings.remotePort }
 
-        /// The registration errors on one line; nil if there are none.
+        /// The registration errors on one line, each once; nil if there are none.
         var problem: String? {
             guard !self.problems.isEmpty else { return nil }
-            return self.problems.keys.sorted().map { "\($0): \(self.problems[$0] ?? "")" }.joined(separator: "; ")
+            let parts: [String] = Set(self.problems.values).map { problem in
+                "\(self.problems.filter { $0.value == problem }.keys.sorted().joined(separator: ", ")): \(problem)"
+            }
+            return parts.sorted().joined(separator: "; ")
+        }
+
+        /// Why the target counts as down, or has never answered; nil otherwise.
+        var targetProblem: String? {
+            guard self.health.isHealthy else { return self.health.reason ?? "its target is down" }
+            guard case .missing(let reason) = self.firstAnswer else { return nil }
+            return reason
+        }
+
+        mutating func noteAttempt(failure: String?) {
+            if self.firstAnswer != .received { self.firstAnswer = failure.map { .missing(reason: $0) } ?? .received }
         }
     }
 
@@ -187,6 +210,23 @@ final class ExposureRegistry: Sendable {
             let begin = ContinuousClock.now
             while !Task.isCancelled, ContinuousClock.now - begin < interval() {
                 await Task.pause(for: min(interval() - (ContinuousClock.now - begin), .seconds(1)))
+                await self.tryNewTargets(group: group)
+            }
+        }
+    }
+
+    /// Tries the targets that have neither answered nor been withdrawn. A failure here does not count towards a withdrawal.
+    private func tryNewTargets(group: any EventLoopGroup) async {
+        await withDiscardingTaskGroup { tasks in
+            for entry in self.entries
+            where entry.settings.portProtocol == .tcp && entry.firstAnswer != .received && entry.health.isHealthy {
+                tasks.addTask {
+                    let failure: String? = await TCPProbe.check(entry.target, timeout: .seconds(1), group: group)
+                    self.state.withLock { state in
+                        guard state.entries[entry.settings.name]?.settings == entry.settings else { return }
+                        state.entries[entry.settings.name]?.noteAttempt(failure: failure)
+                    }
+                }
             }
         }
     }
@@ -207,6 +247,7 @@ final class ExposureRegistry: Sendable {
     private func record(_ failure: String?, of exposure: ExposureSettings) -> Bool {
         let flipped = self.state.withLock { state in
             guard state.entries[exposure.name]?.settings == exposure else { return false }
+            state.entries[exposure.name]?.noteAttempt(failure: failure)
             return state.entries[exposure.name]?.health.record(failure: failure) ?? false
         }
         guard flipped else { return false }

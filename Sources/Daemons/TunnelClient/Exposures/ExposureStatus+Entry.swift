@@ -7,11 +7,10 @@ extension ExposureStatus {
     /// Healthy if the target is, and at least one connected server has not refused the exposure.
     init(_ entry: ExposureRegistry.Entry, servers: [String]) {
         let isRefused = servers.allSatisfy { entry.problems[$0] != nil }
-        let healthProblem = entry.health.isHealthy ? nil : entry.health.reason ?? "its target is down"
         self.init(
             name: entry.settings.name, target: "\(entry.settings.target)", port: entry.port,
-            healthy: entry.health.isHealthy && !isRefused,
-            reason: entry.problem ?? healthProblem ?? (servers.isEmpty ? "no link to a server" : nil),
+            healthy: entry.targetProblem == nil && !isRefused,
+            reason: entry.problem ?? entry.targetProblem ?? (servers.isEmpty ? "no link to a server" : nil),
             isUDP: entry.listener.isUDP,
             bind: entry.settings.bind?.description)
         self.acceptedBy = servers.filter { entry.answered.contains($0) && entry.problems[$0] == nil }

@@ -66,7 +66,14 @@ extension ExposureRequest {
         let change = try await ClientChange(admin)
         let steps: [Step] = try change.files.expose([self])
         let (status, warning) = try await change.apply(steps, to: "the exposure \(name)") { Verdict.ofExposure(name, in: $0) }
-        let exposure: ExposureStatus? = status.exposures.first { $0.name == name }
+        let silence: String? = await target.warningIfDown(for: status.process)
+        var exposure: ExposureStatus? = status.exposures.first { $0.name == name }
+        // The client tries a new target within a second. Until it has, its list would contradict the warning.
+        let deadline: ContinuousClock.Instant = .now + .seconds(2)
+        while silence != nil, let current = exposure, current.healthy, .now < deadline {
+            try await Task.sleep(for: .milliseconds(50))
+            exposure = try await ClientChange.status(admin).exposures.first { $0.name == name }
+        }
         let way: String = exposure?.port.map { "use port \($0), or run" } ?? "run"
         let paragraphs: [String?] = [
             "\(target) is exposed as \(name). To reach it on a controller, \(way):",
@@ -74,7 +81,7 @@ extension ExposureRequest {
         ]
         return ChangeReport(
             changed: !steps.isEmpty, text: paragraphs.compactMap(\.self).joined(separator: "\n\n"),
-            warnings: [warning, await target.warningIfDown(for: status.process)].compactMap(\.self), exposure: exposure)
+            warnings: [warning, silence].compactMap(\.self), exposure: exposure)
     }
 
     private func command(for worker: String) -> String {
@@ -92,7 +99,7 @@ extension ExposureRequest {
         let isLocal: Bool = addresses.values.allSatisfy { IPAddress($0)?.isLoopback ?? false }
         return "It listens on \(places.joined(separator: " and "))."
             + (isLocal
-                ? " To open it to other machines, see bind and allow_from in docs/ports.md."
+                ? " To open it to other machines, see bind and allow_from in /usr/share/doc/gotunnel/docs/ports.md."
                 : " gotunnel opens no firewall for it; gotunnelctl doctor --nodes on a controller says if one is in the way.")
     }
 }
