@@ -45,7 +45,7 @@ final class SetupReport: SetupConsole {
     private var shownWarnings: Set<String> = []
     /// Whether a step's line waits for the end, so that a person sees the result first. A pipe gets each line at once.
     private let holdsSteps: Bool
-    private var heldSteps: [(line: String, isSkipped: Bool)] = []
+    private var heldSteps: [(line: String, needsAttention: Bool)] = []
 
     init(_ options: SetupOptions, putsResultFirst: Bool = false, waitingFor time: Duration = .zero) {
         self.options = options
@@ -104,8 +104,8 @@ final class SetupReport: SetupConsole {
             options.report.dryRun
             ? "Dry run: nothing was changed." : (paragraphs + [summary.advice].compactMap(\.self)).joined(separator: "\n\n")
         Console.write((summary.steps.isEmpty || holdsSteps ? "" : "\n") + text + "\n")
-        // After a success, only what was left out is news.
-        heldSteps.removeAll { !$0.isSkipped }
+        // After a success, only what was left undone is news.
+        heldSteps.removeAll { !$0.needsAttention }
         if !heldSteps.isEmpty { Console.write("\n") }
         showHeldSteps()
         showRemainingWarnings()
@@ -138,7 +138,7 @@ final class SetupReport: SetupConsole {
             case .done, .verified, .warned: ("done", nil)
             case .unchanged: ("unchanged", nil)
             case .planned: ("planned", nil)
-            case .skipped(let reason): ("skipped", reason)
+            case .skipped(let reason), .needless(let reason): ("skipped", reason)
             }
         if case .warned(let warning) = outcome { warn([warning]) }
         if outcome == .done { summary.changed = true }
@@ -146,7 +146,8 @@ final class SetupReport: SetupConsole {
         eraseAnnouncement()
         guard !options.report.json else { return }
         let line: String = Self.line(result, step) + (reason.map { ": \($0)" } ?? "") + "\n"
-        if holdsSteps { heldSteps.append((line, isSkipped: reason != nil)) } else { Console.write(line) }
+        let needsAttention: Bool = if case .skipped = outcome { true } else { false }
+        if holdsSteps { heldSteps.append((line, needsAttention)) } else { Console.write(line) }
     }
 
     func show(_ details: String) { Console.remark(details) }

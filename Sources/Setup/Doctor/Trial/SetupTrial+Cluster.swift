@@ -10,7 +10,7 @@ extension SetupTrial {
     /// Each server dials every other, so a link that has come in shows that its peer can.
     func tryPeers() async throws -> Result {
         let peers: [PeerStatus] = try await self.admin.peers().filter { $0.state == .alive }
-        guard !peers.isEmpty else { return .skipped("no other one runs") }
+        guard !peers.isEmpty else { return .needless("no other one runs") }
         guard !peers.contains(where: { $0.dialsIn == nil }) else {
             return .skipped("the running server is older than this command")
         }
@@ -31,7 +31,7 @@ extension SetupTrial {
         let result: Result? = await Self.handshake(with: targets, remedy: "check that it runs, and server.services.apiserver")
         // A controller may join before its Kubernetes does.
         let isExpected: Bool = self.record.origin == nil || SystemFiles().exists(self.machine.path(Machine.apiserverManifest))
-        if case .failed? = result, !isExpected { return .skipped("none runs on this machine yet") }
+        if case .failed? = result, !isExpected { return .needless("none runs on this machine yet") }
         return result ?? .skipped("the service apiserver has no TCP target")
     }
 
@@ -52,7 +52,7 @@ extension SetupTrial {
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
             + "admits the port from node_cidr"
         return await Self.handshake(with: targets, trusting: authorities, remedy: remedy)
-            ?? .skipped("intercept_apiserver is false")
+            ?? .needless("intercept_apiserver is false")
     }
 
     /// Whether an apiserver answers, but with a certificate that the running kubelet would refuse. One address is enough, because

@@ -18,7 +18,8 @@ extension SetupTrial {
         let intercepted: [HostPort] = try await self.admin.routes().filter { $0.kind == .intercept && $0.via != .tunnel }
             .compactMap { HostPort($0.destination) }
         return await targets.concurrentMap { await self.reach($0, besides: intercepted) }.best
-            ?? .skipped(hasWorkersAsTargets ? "no worker is known to be linked" : "no server has named a controller's Node")
+            ?? (hasWorkersAsTargets
+                ? .needless("no worker is known to be linked") : .skipped("no server has named a controller's Node"))
     }
 
     /// A stateful firewall passes the replies to this machine's connections, and still drops those that others open.

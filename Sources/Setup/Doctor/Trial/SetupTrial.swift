@@ -27,6 +27,8 @@ package struct SetupTrial: Sendable {
     enum Result: Equatable {
         case passed
         /// There is nothing to try it with yet.
+        case needless(String)
+        /// Something has kept it from being tried.
         case skipped(String)
         /// Something does not work that the machine can do without.
         case doubtful(String)
@@ -101,6 +103,7 @@ package struct SetupTrial: Sendable {
             while true {
                 switch try await attempt() {
                 case .passed: return .verified
+                case .needless(let reason): return .needless(reason)
                 case .skipped(let reason): return .skipped(reason)
                 case .doubtful(let warning): return .warned(PrintableText.clean(warning, limit: 1_000))
                 case .failed where .now < self.deadline: try await Task.sleep(for: .seconds(1))

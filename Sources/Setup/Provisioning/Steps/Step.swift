@@ -71,6 +71,8 @@ package enum Outcome: Sendable, Equatable {
     case unchanged
     /// The step was skipped for the given reason, and the command continues.
     case skipped(String)
+    /// The step has no subject, such as a trial of the other controllers on the first one, so the operator need not act.
+    case needless(String)
     /// The step would have run, but this is a dry run.
     case planned
 }
