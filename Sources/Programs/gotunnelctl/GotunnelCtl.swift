@@ -20,13 +20,7 @@ struct GotunnelCtl: AsyncParsableCommand {
         version: "gotunnelctl \(Version.current)\n\(TLSProviderName.versions)",
         subcommands: [CleanUp.self, PrepareAgent.self, ReceiveConnection.self],
         groupedSubcommands: [
-            CommandGroup(
-                name: "Everyday",
-                subcommands: [
-                    Nodes.self, Status.self, DoctorCommand.self, Ping.self, DashboardCommand.self, Invite.self,
-                    RemoveCommand.self,
-                    Expose.self, SSH.self, BackupCommand.self,
-                ]),
+            CommandGroup(name: "Everyday", subcommands: everyday),
             CommandGroup(
                 name: "Setup",
                 subcommands: [
@@ -48,6 +42,32 @@ struct GotunnelCtl: AsyncParsableCommand {
                 ]),
             CommandGroup(name: "Manual setup", subcommands: [TokenCommand.self, PKI.self, Config.self]),
         ])
+
+    private static var everyday: [any ParsableCommand.Type] {
+        [
+            Nodes.self, Status.self, DoctorCommand.self, Ping.self, DashboardCommand.self, Invite.self, RemoveCommand.self,
+            Expose.self, SSH.self, BackupCommand.self,
+        ]
+    }
+
+    /// What a terminal gets without arguments. With the next prompt, it fits 80 columns by 24 lines.
+    static var overview: String {
+        var commands: String = ""
+        for command in everyday {
+            let name: String = command._commandName
+            commands += "  \(name)\(String(repeating: " ", count: 12 - name.count))\(command.configuration.abstract)\n"
+        }
+        return """
+            \(configuration.abstract)
+
+            \(configuration.discussion)
+
+            Everyday commands:
+            \(commands)
+            gotunnelctl --help lists all commands; gotunnelctl help COMMAND explains one.
+
+            """
+    }
 
     /// Printed after the list of subcommands, where the argument parser has no place for text.
     static let helpFooter: String = """

@@ -21,7 +21,7 @@ enum Main {
             where GotunnelCtl.exitCode(for: error) == .validationFailure
         {
             throw UnknownSubcommand.failure(in: arguments) ?? Join.failure(ofInvitationIn: arguments)
-                ?? self.failure(ofOutputOptionIn: arguments) ?? error
+                ?? self.failure(ofOutputOptionIn: arguments) ?? BackupCommand.failure(ofMissingFileIn: arguments) ?? error
         }
     }
 
@@ -34,12 +34,20 @@ enum Main {
         return Failure("there is no option for the output's format; for JSON, pass --json", exitCode: 64)
     }
 
+    /// The argument parser throws a command's help as an error, and would print its usage line without wrapping it.
+    private static func help(in error: any Error) -> String? {
+        guard GotunnelCtl.exitCode(for: error) == .success else { return nil }
+        let text: String = GotunnelCtl.fullMessage(for: error)
+        return text.hasPrefix("OVERVIEW: ") ? text : nil
+    }
+
     private static func control() async {
         // Exit quietly when the reader closes the pipe (`gotunnelctl streams | head`).
         signal(SIGPIPE, SIG_DFL)
         let arguments: [String] = Array(CommandLine.arguments.dropFirst())
         if arguments.allSatisfy(["--help", "-h", "help"].contains) {
-            Console.write(GotunnelCtl.helpMessage() + "\n" + GotunnelCtl.helpFooter)
+            let isBrief: Bool = arguments.isEmpty && Console.isTerminal
+            Console.write(isBrief ? GotunnelCtl.overview : GotunnelCtl.helpMessage() + "\n" + GotunnelCtl.helpFooter)
             Console.exitIfOutputFailed()
             return
         }
@@ -53,6 +61,10 @@ enum Main {
             }
             Console.exitIfOutputFailed()
         } catch {
+            if Console.isTerminal, let help = self.help(in: error) {
+                Console.write(help + "\n")
+                return
+            }
             guard let failure = Failure(error) ?? Failure(usage: error) else { GotunnelCtl.exit(withError: error) }
             Console.remark(failure.message)
             exit(failure.exitCode)

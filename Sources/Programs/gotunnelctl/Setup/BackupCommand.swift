@@ -29,6 +29,12 @@ struct BackupCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The --root that this controller was set up with.", valueName: "dir"), completion: .directory)
     var root: String?
 
+    /// Returns the usual command if a file is all that the arguments lack.
+    static func failure(ofMissingFileIn arguments: [String]) -> Failure? {
+        guard (try? GotunnelCtl.parseAsRoot(arguments + ["FILE"])) is BackupCommand else { return nil }
+        return Failure("name a file or a directory, as in gotunnelctl backup /var/backups/gotunnel --keep 14", exitCode: 64)
+    }
+
     func validate() throws {
         guard let keep else { return }
         guard keep >= 1 else { throw ValidationError("--keep must be at least 1.") }
