@@ -1,5 +1,6 @@
 # Server 2 of three. The files differ in name, advertise and cluster.advertise, nothing else.
-# Install on 10.0.0.12 as /etc/gotunnel/config.yaml. See docs/cluster-maintenance.md and docs/systemd.md.
+# Install on 10.0.0.12 as /etc/gotunnel/server.yaml; see docs/cluster-maintenance.md. For the systemd units, remove state_dir
+# and place the secrets as in docs/systemd.md.
 server:
   name: controller-2
   addr: "0.0.0.0:17000"                  # clients and peers; the one port to open in a firewall

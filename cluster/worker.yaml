@@ -1,5 +1,5 @@
-# A worker of the three servers. Install as /etc/gotunnel/config.yaml; it needs the token, never the cluster secret.
-# See docs/systemd.md for use with the systemd units.
+# A worker of the three servers. Install as /etc/gotunnel/client.yaml; it needs the token, never the cluster secret.
+# For the systemd units, remove state_dir and place the token as in docs/systemd.md.
 client:
   name: worker-1                         # unique for each worker
   token_file: /etc/gotunnel/token

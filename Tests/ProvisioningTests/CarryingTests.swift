@@ -48,6 +48,31 @@ import Testing
         #expect(#expect(throws: SetupError.self) { try ExposureRequest(target: text) }?.kind == .usage)
     }
 
+    @Test(arguments: [
+        ("80/tcp", "; write 80"), ("db:80/TCP", "; write db:80"), ("53/udp", "UDP needs protocol: udp in the configuration file"),
+        ("8080:80", "run gotunnelctl expose 80 --port 8080"),
+    ])
+    func aTargetInDockersFormGetsItsCounterpart(text: String, advice: String) {
+        #expect(self.refusal { try ExposureRequest(target: text) }.contains(advice))
+    }
+
+    @Test func aForwardToAnAddressIsAdvisedToAddAService() throws {
+        #expect(self.refusal { try Endpoint.service("10.0.0.11:5432") }.contains("gotunnelctl service add NAME 10.0.0.11:5432"))
+        #expect(self.refusal { try Endpoint.service("a_b") }.contains("not a valid name"))
+        #expect(try Endpoint.service("5432") == "5432")
+    }
+
+    @Test func anExposureIsRemovedByThePortOfItsTarget() throws {
+        let local = try ExposureRequest(target: "localhost:3000")
+        func files(with requests: ExposureRequest...) throws -> ClientFiles {
+            try self.files(self.written(self.files().expose(requests)))
+        }
+        #expect(try files(with: local).removeExposure("3000").name == "port-3000")
+        #expect(try files(with: local, ExposureRequest(target: "3000", name: "exact")).removeExposure("3000").name == "exact")
+        let ambiguous = try files(with: local, ExposureRequest(target: "db:3000", name: "db"))
+        #expect(self.refusal { try ambiguous.removeExposure("3000") }.contains("name one of them"))
+    }
+
     @Test func anExposureIsAddedOnceAndRemovedWithoutATrace() throws {
         let request = try ExposureRequest(target: "22", port: 0)
         let text = try self.written(self.files().expose([request]))

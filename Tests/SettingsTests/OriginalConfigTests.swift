@@ -98,7 +98,8 @@ import Testing
                 "config.yaml:6: client.local_ports: the server listens for it on 127.0.0.1 unless its exposures.bind says otherwise; "
                     + "the original listened on every address",
                 "config.yaml:6: client.local_ports: 6443 exposes this machine's own port to the server; to let local programs "
-                    + "reach the controllers' kube-apiserver, use a forward instead, such as forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}]",
+                    + "reach the controllers' kube-apiserver, use a forward instead, such as forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}]"
+                    + ", and on a controller run gotunnelctl service add apiserver 6443",
             ])
     }
 

@@ -201,7 +201,11 @@ package struct AccessPolicy: Sendable, Equatable {
             if case .refused(let reason) = mayListen(on: number, client: client) { return .refused(reason) }
             let limits = portLimits(of: client)
             if let limit = limits.first(where: { !$0.ranges.contains { $0.contains(number) } }) {
-                return .refuse("mapped port \(number) is not in an allowed range: add it to \(limit.key)")
+                let ranges: [String] = limit.ranges.map {
+                    $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)"
+                }
+                let allowed: String = ranges.isEmpty ? "" : " (\(PrintableText.list(ranges, limit: 3)))"
+                return .refuse("mapped port \(number) is not in an allowed range\(allowed): add it to \(limit.key)")
             }
             if !limits.isEmpty || number >= Self.lowestUnprivilegedPort { return .allowed }
             return .refuse(

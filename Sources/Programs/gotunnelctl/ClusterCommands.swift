@@ -78,7 +78,8 @@ struct ClusterCommands: AsyncParsableCommand {
     /// `gotunnelctl cluster transfer`.
     struct Transfer: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Transfer leadership to another voter.", discussion: "Only new mapped ports wait for a leader.")
+            abstract: "Transfer leadership to another voter.",
+            discussion: "New mapped ports, invitations, revocations and settings wait for a leader. Traffic does not.")
 
         @OptionGroup var connection: Connection
 
@@ -115,7 +116,8 @@ struct ClusterCommands: AsyncParsableCommand {
             commandName: "rotate-secret", abstract: "Replace the cluster secret, and lock out removed controllers.",
             discussion: """
                 Only the voters get the new secret. Streams go on, and invitations for controllers are cancelled. Run it once, \
-                on any voter; it is safe to repeat. A compromised server also knew the workers' keys: see docs/credentials.md.
+                on any voter; it is safe to repeat. A compromised server also knew the workers' keys: see \
+                /usr/share/doc/gotunnel/docs/credentials.md.
                 """)
 
         @OptionGroup var connection: Connection

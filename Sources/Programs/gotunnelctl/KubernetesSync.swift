@@ -41,7 +41,10 @@ struct KubernetesSync: MachineCommand {
         report.warnBeforehand(extra.warnings)
         let start: [Step] = existing.machine.usesSystemd ? [.start("gotunnel-server")] : []
         try await report.run(extra.first + extra.before + start + extra.after, on: existing.machine)
-        try report.finish(["The apiserver of this controller uses the tunnel."])
+        try report.finish([
+            mode.hasEgress
+                ? "The apiserver of this controller uses the tunnel." : "The Kubernetes setup of this controller is up to date."
+        ])
     }
 
     private static func handWrittenMode(of existing: Installation) -> KubernetesMode {

@@ -28,6 +28,7 @@ enum UnknownSubcommand {
     private static func counterpart(of word: String) -> String? {
         switch word {
         case "get", "ls", "node", "machines": "gotunnelctl nodes lists every machine"
+        case "add": "gotunnelctl invite NAME adds a machine; see also service add and cluster add"
         case "list": "gotunnelctl nodes lists every machine; see also enrolment list, service list and token list"
         case "update": "install the new packages, which replace the running daemon; without packages, run gotunnelctl upgrade"
         case "describe", "whois": "gotunnelctl nodes NAME shows one machine"

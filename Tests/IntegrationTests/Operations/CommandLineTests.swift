@@ -77,6 +77,7 @@ extension Integration {
             ("nope", #""nope"; see gotunnelctl --help"#),
             ("get nodes", #""get"; gotunnelctl nodes lists every machine"#),
             ("endpoint health", #""endpoint"; gotunnelctl doctor checks this machine and its paths"#),
+            ("add w3", #""add"; gotunnelctl invite NAME adds a machine; see also service add and cluster add"#),
             ("stauts", #""stauts"; did you mean gotunnelctl status?"#),
             ("--json Workers", #""Workers"; did you mean gotunnelctl workers?"#),
             ("enrol list", #""enrol"; did you mean gotunnelctl enrolment?"#),
@@ -96,6 +97,7 @@ extension Integration {
             ("invite w1 --ttl 30", "--ttl: 30 has no unit; write one of 30ms, 30s, 30m, 30h, 30d"),
             ("pki issue --dir d --role client --name w1 --days 36h", "found \"36h\"; use a value such as 90"),
             ("nodes -o json", "for JSON, pass --json"), ("list", "gotunnelctl nodes lists"), ("update", "gotunnelctl upgrade"),
+            ("backup", "as in gotunnelctl backup /var/backups/gotunnel --keep 14"),
             ("join gtj1_AA13 -b3JrZXI", "run gotunnelctl join alone and paste it"),
             ("connect w1 ssh --listen 0.0.0.0:8080", "expected a port of 127.0.0.1"),
         ])

@@ -125,7 +125,7 @@ def test_connect_is_not_offered_on_the_tcp_address(site, w1):
 
 def test_a_refused_exposure_changes_nothing(site, w1, w2, echo):
     port = free_ports(1)[0]
-    assert "not in an allowed range" in site.refusal(w2, 69, "expose", echo.port, "--port", port)
+    assert "not in an allowed range (20000-20999)" in site.refusal(w2, 69, "expose", echo.port, "--port", port)
     assert managed(w2) is None
     assert w2.ctl("status")["exposures"] == []
 
@@ -154,6 +154,13 @@ def test_expose_warns_of_a_target_that_is_down(site, w1):
     result = site.attempt(w1, "expose", port)
     assert result.returncode == 0
     assert "does not answer yet" in result.stderr
+
+    def listed():
+        return next((row["healthy"], row["reason"]) for row in w1.ctl("expose") if row["name"] == f"port-{port}")
+
+    assert listed() == (False, "connection refused")
+    with socket.create_server((LOOPBACK, port)):
+        wait_for("the target is healthy", lambda: listed() == (True, None))
     site.run(w1, "expose", port, "--remove")
 
 
@@ -228,3 +235,19 @@ def test_join_exposes_and_leave_takes_it_back(site, echo):
     machine.stop()
     machine.ctl("leave")
     assert managed(machine) is None
+
+
+def test_a_reset_during_the_tls_handshake_does_not_blame_a_front(site):
+    """A server that stops resets the connections in its backlog in the same way."""
+    worker = site.machine("cut", "client")
+    with socket.create_server((LOOPBACK, 0)) as listener:
+        listener.settimeout(TIMEOUT)
+        token = run(site.programs / "gotunnelctl", "token", "new").strip()
+        worker.write_configuration(f'server_addrs: ["{LOOPBACK}:{listener.getsockname()[1]}"]', f'token: "{token}"')
+        worker.start()
+        with listener.accept()[0] as connection:
+            connection.recv(1)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        reason = wait_for("the link has failed", lambda: worker.status()["links"][0]["reason"])
+        worker.stop()
+    assert "the server may be stopping" in reason and "front" not in reason

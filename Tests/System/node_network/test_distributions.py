@@ -61,7 +61,8 @@ def test_k0s_without_a_node_and_without_interception(pair):
 
     credential = pair.c1.root / "etc/gotunnel/secrets/kubeconfig"
     credential.unlink()
-    pair.c1.ctl("kubernetes-sync", "--kubeconfig", pair.kubeconfig.rename(pair.directory / "moved.yaml"))
+    synced = pair.c1.attempt("kubernetes-sync", "--kubeconfig", pair.kubeconfig.rename(pair.directory / "moved.yaml"))
+    assert synced.returncode == 0 and "The Kubernetes setup of this controller is up to date." in synced.stdout, synced
     assert "token" in credential.read_text()
 
 

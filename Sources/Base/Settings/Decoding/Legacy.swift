@@ -114,7 +114,8 @@ struct LegacyNotices {
             report.notice(
                 line, path,
                 "6443 exposes this machine's own port to the server; to let local programs reach the controllers' kube-apiserver, "
-                    + "use a forward instead, such as forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}]")
+                    + "use a forward instead, such as forwards: [{listen: \"127.0.0.1:6443\", service: apiserver}], "
+                    + "and on a controller run gotunnelctl service add apiserver 6443")
         }
     }
 }

@@ -134,7 +134,8 @@ struct ClusterPlan {
             logger.warning(
                 "cluster of two: there is no majority while either server is down",
                 metadata: metadata.merging([
-                    "lost": "new mapped ports while one is down", "kept": "sessions, forwards, exposures, known mapped ports",
+                    "lost": "invitations, revocations, settings and new mapped ports while one is down",
+                    "kept": "sessions, forwards, exposures, known mapped ports",
                     "mend": "add a third server; a witness without clients is enough",
                 ]) { $1 })
         case let count:
@@ -146,7 +147,7 @@ struct ClusterPlan {
                     ]) { $1 })
             }
             logger.notice(
-                "cluster: only new mapped ports need a majority",
+                "cluster: new mapped ports, invitations, revocations and settings need a majority; traffic does not",
                 metadata: metadata.merging(["majority": "\(count / 2 + 1)"]) { $1 })
         }
     }

@@ -41,7 +41,7 @@ struct Forward: MachineCommand {
             return
         }
         let listen = try Endpoint.address(port)
-        let name = try service.map(Endpoint.name)
+        let name = try service.map(Endpoint.service)
         let change = try await ClientChange(connection.client(preferring: .client))
         let subject = "the forward on \(listen)"
         guard let name, !remove else {

@@ -36,6 +36,9 @@ struct SSH: ParsableCommand {
     @Argument(parsing: .captureForPassthrough, help: "Options of ssh, and a command.")
     var arguments: [String] = []
 
+    /// The exit code of ssh when it cannot connect.
+    private static let connectionFailure: Int32 = 255
+
     func run() throws {
         if ["-h", "--help"].contains(worker) { throw CleanExit.helpRequest(self) }
         guard !worker.hasPrefix("-"), let name = worker.split(separator: "@").last.flatMap({ Names.processName(String($0)) })
@@ -53,6 +56,7 @@ struct SSH: ParsableCommand {
         var words: [String] = command(proxy: proxy)
         do {
             try admin.checkSocket()
+            if isatty(STDERR_FILENO) == 1 { try checkExposure(of: name, admin) }
         } catch let error as AdminClientError where error.exitCode == 77 && geteuid() != 0 && access("/usr/bin/sudo", X_OK) == 0 {
             Console.remark("gotunnelctl: \(error). Trying sudo.")
             // Not only the ProxyCommand: there, sudo would compete with ssh for the terminal.
@@ -61,6 +65,19 @@ struct SSH: ParsableCommand {
         Spawn.unblockSignals()
         _ = Spawn.withVectors(words, environment) { arguments, _ in execvp(words[0], arguments) }
         throw Self.cannotRun(errno)
+    }
+
+    /// ssh would follow its ProxyCommand's advice with two errors of its own, which a person reads first.
+    private func checkExposure(of worker: String, _ admin: AdminClient) throws {
+        // With these options ssh prints its configuration, or talks to its control socket.
+        guard !(leadingOptions + arguments).contains(where: { $0 == "-G" || $0.hasPrefix("-O") }) else { return }
+        let name: String = try Endpoint.name(exposure)
+        let rows: [ExposureRow] = admin.lookUp("exposures", filter: "client=\(worker)", as: [ExposureRow].self) ?? []
+        guard !rows.contains(where: { $0.name == name && $0.healthy }) else { return }
+        // The list only spares the usual login a second connection. The server knows the reason.
+        do { close(try admin.connect(ConnectionRequest(worker: worker, exposure: name, uid: getuid()))) } catch {
+            throw Failure("\(error)", exitCode: Self.connectionFailure)
+        }
     }
 
     private func command(proxy: [String], options: [String] = []) -> [String] {

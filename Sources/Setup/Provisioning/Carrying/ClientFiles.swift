@@ -76,13 +76,15 @@ package struct ClientFiles: Sendable {
         return try self.steps(for: managed)
     }
 
-    /// - Parameter text: its name or its target.
+    /// - Parameter text: its name, its target or its target's port.
     package func removeExposure(_ text: String) throws -> (name: String, steps: [Step]) {
         var managed = try self.managed()
         let present = try self.settings(with: managed).exposures
         let target = try? Endpoint.target(text)
         let named = present.filter { $0.name == text.lowercased() }
-        let found = named.isEmpty ? present.filter { $0.target == target } : named
+        let atTarget = present.filter { $0.target == target }
+        let atPort: [ExposureSettings] = Int(text).map { port in present.filter { $0.target.hostPort?.port == port } } ?? []
+        let found: [ExposureSettings] = [named, atTarget, atPort].first { !$0.isEmpty } ?? []
         guard let name = found.first?.name else {
             throw SetupError(.unavailable, "there is no exposure \(PrintableText.clean(text, limit: 80)); see gotunnelctl status")
         }

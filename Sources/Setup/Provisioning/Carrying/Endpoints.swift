@@ -18,6 +18,13 @@ package enum Endpoint {
         if text.allSatisfy(\.isASCII), case .success(let target) = Rule.target("127.0.0.1:22").parse(text, false) {
             return target
         }
+        if let (_, port, transport) = text.lowercased().wholeMatch(of: #/([^/]*[0-9])/(tcp|udp)/#)?.output {
+            let advice: String =
+                transport == "tcp"
+                ? "write \(PrintableText.clean(port, limit: 80))"
+                : "UDP needs protocol: udp in the configuration file; see /usr/share/doc/gotunnel/docs/ports.md"
+            throw SetupError(.usage, "\(PrintableText.quoted(text)) is not a target: it names a protocol; \(advice)")
+        }
         var reason: String = "the path of a socket must be absolute, and at most \(UnixSocket.longestPath) bytes of ASCII"
         if !text.lowercased().hasPrefix("unix:"), case .failure(let error) = AddressForm(.target).parse(text) {
             reason = error.message
@@ -34,6 +41,15 @@ package enum Endpoint {
         }
         return name
     }
+
+    /// What a forward leads to. Other tools take an address there.
+    package static func service(_ text: String) throws(SetupError) -> String {
+        guard Names.label(text) == nil, let target = try? Self.target(text) else { return try Self.name(text) }
+        throw SetupError(
+            .usage,
+            "a forward leads to a service, not to an address; on a controller, run gotunnelctl service add NAME \(target), "
+                + "and then give that NAME here")
+    }
 }
 
 /// The arguments of `gotunnelctl expose`.
@@ -49,6 +65,13 @@ package struct ExposureRequest: Sendable, Equatable {
     let isNameGiven: Bool
 
     package init(target text: String, name: String? = nil, port: Int? = nil) throws(SetupError) {
+        // Docker's form, such as 8080:80.
+        if let (_, mapped, own) = text.wholeMatch(of: #/([0-9]{1,5}):([0-9]{1,5})/#)?.output {
+            throw SetupError(
+                .usage,
+                "\"\(text)\" is not a target: it has two ports; to offer port \(own) on port \(mapped) of the controllers, "
+                    + "run gotunnelctl expose \(own) --port \(mapped)")
+        }
         let target = try Endpoint.target(text)
         guard let chosen = name ?? target.hostPort.map({ Self.usualNames[$0.port] ?? "port-\($0.port)" }) else {
             throw SetupError(.usage, "a Unix socket needs --name")

@@ -164,8 +164,9 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
         error.isTokenRefused = self.setup.party.role == .client
         error.detail =
             error.isTokenRefused
-            ? "authentication failed: the server does not know this token (id \(key.tokenID)). It may be mistyped or revoked, "
-                + "or the server may have lost its state; see gotunnelctl doctor and token list there"
+            ? "authentication failed: the server does not know this token (id \(key.tokenID)). The worker may have been "
+                + "removed, the token may be mistyped, or the server may have lost its state; on a controller, see "
+                + "gotunnelctl doctor and enrolment list (token list for a token in its file)"
             : "authentication failed: wrong cluster secret (id \(key.tokenID)); it must be the same on all servers"
         return error
     }
@@ -203,9 +204,14 @@ final class DialerHandler: ChannelInboundHandler, RemovableChannelHandler {
             refusal.isAlert = true
             self.fail(context, refusal)
         } else if self.fingerprint == nil {
-            let reason = "TLS handshake failed: \(LinkError.text(error)); check the server's address and port"
-            var failure = HandshakeError(.tls, "\(reason); \(HandshakeError.frontHint)")
-            failure.isGreetingCut = error is IOError || error as? TLSError == .closedDuringHandshake
+            // A server that stops resets the connections in its backlog. A front that ends TLS would answer or send an alert.
+            let isCut: Bool = error is IOError || error as? TLSError == .closedDuringHandshake
+            let advice: String =
+                isCut
+                ? "the server may be stopping; if this lasts, check its address and port, and the firewalls on the way"
+                : "check the server's address and port; \(HandshakeError.frontHint)"
+            var failure = HandshakeError(.tls, "TLS handshake failed: \(LinkError.text(error)); \(advice)")
+            failure.isGreetingCut = isCut
             self.fail(context, failure)
         } else {
             self.fail(context, self.disconnected("connection lost during the handshake: \(LinkError.text(error))"))
