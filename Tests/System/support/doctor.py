@@ -5,11 +5,16 @@ import json
 from tunnelkit.commands import attempt
 
 
-def sections(machine, *options, beside=":"):
-    """One for each daemon in the report. `beside` runs first, in its PID namespace."""
+def command_line(machine, *options, beside=":"):
+    """`beside` runs first, in its PID namespace."""
     own_pids = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", f'{beside}; "$@"', "-"]
-    command = [machine.programs / "gotunnelctl", "doctor", "--json", "--timeout=2", "--config", machine.configuration]
-    result = attempt(*own_pids, *machine.launcher, *command, *options, timeout=120)
+    command = [machine.programs / "gotunnelctl", "doctor", "--timeout=2", "--config", machine.configuration]
+    return [*own_pids, *machine.launcher, *command, *options]
+
+
+def sections(machine, *options, beside=":"):
+    """One for each daemon in the report."""
+    result = attempt(*command_line(machine, "--json", *options, beside=beside), timeout=120)
     return json.loads(result.stdout)["daemons"]
 
 
