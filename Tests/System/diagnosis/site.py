@@ -64,6 +64,9 @@ class Site:
             endpoints += [{"addresses": [f"{member.pods}.{n}"], "nodeName": name, "conditions": {"ready": True}} for n in (2, 3)]
         self.world.put(kubeapi.SLICES, kubeapi.endpoint_slice("web", ["10.244.0.0"], WEB) | {"endpoints": endpoints})
 
+    def node(self, name):
+        return self.world.node(name)
+
     def gateway(self, worker):
         return next(row["via"] for row in self.world[worker].routes() if row["destination"].startswith(NAS)).split()[-1]
 

@@ -1,0 +1,162 @@
+"""One fault, drawn by a seed. An operator follows one controller's advice, and then everything has to work.
+
+DIAGNOSIS_SEEDS=7 or 0-9,17 chooses other seeds. Consecutive ones cover all kinds of `faults.py`.
+"""
+
+import random
+import time
+from collections import Counter
+from contextlib import ExitStack
+from enum import Enum
+
+import pytest
+
+from .faults import KINDS, LIMITS
+from .installation import CONTROLLERS, COREDNS, PATIENCE, installation
+from .machine import FIREWALLS
+from .operator import Operator
+from .rules import PROGRAMS
+from .seeds import seeds
+
+pytestmark = [pytest.mark.root, pytest.mark.needs(*PROGRAMS, "conntrack", "socat", "rsync", "cc", "systemctl")]
+SEEDS = seeds("0-1")
+ROUNDS = 3
+NOTICE_SECONDS = 12
+"""In this time a fault has to show. A silent link is dropped after 8 s at most."""
+
+
+class Outcome(Enum):
+    MENDED = "the advice has mended it"
+    HARMLESS = "nothing was to be done, and everything works"
+    HONEST = "the controller still complains"
+    SILENT = "the controller is content, but not everything works"
+    FALSE_ALARM = "the controller complains of a healthy cluster"
+
+
+class Bench:
+    """Keeps one installation for all seeds, unless one leaves it broken."""
+
+    def __init__(self, programs):
+        self._programs, self._stack, self._site = programs, ExitStack(), None
+        self.outcomes = Counter()
+
+    def healthy_site(self):
+        if self._site and self._site.failures():
+            print("The seed before has left the installation broken.")
+            self.close()
+        if not self._site:
+            self._site = self._stack.enter_context(installation(self._programs))
+            assert self._site.failures() == []
+        return self._site
+
+    def close(self):
+        self._site = None
+        self._stack.close()
+
+    def summary(self):
+        counts = ", ".join(f"{self.outcomes[outcome]} {outcome.name}" for outcome in Outcome)
+        harmful = self.outcomes.total() - self.outcomes[Outcome.HARMLESS]
+        return f"{len(SEEDS)} seeds: {counts}; {self.outcomes[Outcome.MENDED]} of the {harmful} that were not harmless are mended"
+
+
+@pytest.fixture(scope="module")
+def bench(programs, pytestconfig):
+    if not (FIREWALLS / "installed").exists() or not COREDNS.exists():
+        pytest.skip("ufw or CoreDNS is not unpacked; run scripts/setup kubernetes")
+    bench = Bench(programs)
+    try:
+        yield bench
+    finally:
+        bench.close()
+        plugins = pytestconfig.pluginmanager
+        with plugins.get_plugin("capturemanager").global_and_fixture_disabled():
+            plugins.get_plugin("terminalreporter").write_line(f"\n{bench.summary()}")
+
+
+def look_until(operator, is_enough, seconds):
+    """The last look begins after that time."""
+    deadline = time.monotonic() + seconds
+    while True:
+        is_last = time.monotonic() > deadline
+        if is_enough(complaints := operator.look()) or is_last:
+            return complaints
+        time.sleep(1)
+
+
+def follow_advice(site, operator, fault):
+    """Returns whether anything was done, and the complaints that remain."""
+    complaints, rounds = look_until(operator, bool, NOTICE_SECONDS), 0
+    has_acted = operator.act(complaints, fault)
+    while complaints:
+        if has_acted:
+            rounds += 1
+            site.failures(patience=2)
+        has_acted = False
+
+        def is_enough(found, may_act=rounds < ROUNDS):
+            nonlocal has_acted
+            has_acted = may_act and operator.act(found, fault)
+            return has_acted or not found
+
+        complaints = look_until(operator, is_enough, PATIENCE)
+        if not has_acted:
+            break
+    return rounds > 0, complaints
+
+
+def first_failures(site, fault, chance):
+    """The faulty machine boots last, because that may end its fault."""
+    if failures := site.failures():
+        return "as it is", failures
+    others = [name for name in CONTROLLERS if name != fault.machine]
+    for name in (*(others if fault.concerns_redundancy else [chance.choice(others)]), fault.machine):
+        with site.without(name):
+            if name in CONTROLLERS and (failures := site.failures()):
+                return f"without {name}", failures
+        if failures := site.failures():
+            return f"after a reboot of {name}", failures
+    return None
+
+
+def judge(site, operator, fault, chance):
+    has_acted, complaints = follow_advice(site, operator, fault)
+    if complaints:
+        operator.note(f"It remains: {'; '.join(map(str, complaints))}\nIt fails: {site.failures(patience=2)}")
+        return Outcome.HONEST
+    operator.note("The controller is content.")
+    if failed := first_failures(site, fault, chance):
+        operator.note(f"It fails {failed[0]}: {', '.join(failed[1])}")
+        return Outcome.SILENT
+    operator.note("Every probe succeeds.")
+    if fault.must_be_named and not operator.has_undone:
+        operator.note("No probe fails, but the fault is still there.")
+        return Outcome.SILENT
+    return Outcome.MENDED if has_acted else Outcome.HARMLESS
+
+
+@pytest.mark.parametrize(("seed", "kind"), [
+    pytest.param(seed, kind, id=f"{seed}-{kind.__name__}") for seed in SEEDS for kind in [KINDS[seed % len(KINDS)]]])
+def test_one_controllers_advice_makes_everything_work(bench, seed, kind, report):
+    chance = random.Random(f"outcome {seed}")
+    site, seat = bench.healthy_site(), chance.choice(CONTROLLERS)
+    if alarms := look_until(Operator(site, seat), lambda complaints: not complaints, PATIENCE):
+        bench.outcomes[Outcome.FALSE_ALARM] += 1
+        bench.close()
+        pytest.fail("\n".join([Outcome.FALSE_ALARM.value, *map(str, alarms)]), pytrace=False)
+    operator = Operator(site, seat)
+    try:
+        fault = kind(site, chance)
+        outcome = judge(site, operator, fault, chance)
+        if not operator.has_undone:
+            fault.undo()
+        site.restore()
+    except BaseException:
+        print(operator.diary)
+        bench.close()
+        raise
+    bench.outcomes[outcome] += 1
+    heading = f"{outcome.name}: {kind.__name__} on {fault.machine}, seen from {seat}"
+    print(f"\n{heading} {fault.detail}\n{operator.diary}")
+    if outcome is Outcome.SILENT or (outcome is Outcome.HONEST and kind not in LIMITS):
+        pytest.fail(f"{heading}: {outcome.value}", pytrace=False)
+    report(heading + (f"; a known limit: {LIMITS[kind]}" if outcome is Outcome.HONEST else ""))
