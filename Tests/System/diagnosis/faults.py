@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from tunnelkit import kubeapi
 from tunnelkit.commands import run
 from tunnelkit.hosts import KUBELET_PORT
 from tunnelkit.namespaces import network_namespace
@@ -55,12 +56,18 @@ def change(machine, script, undo="", cause="", **options):
     return Fault(machine.name, cause, lambda: machine.attempt(undo), **options)
 
 
-def save_rules(machine, script, undo="", cause=""):
+def save_rules(machine, script, undo="", cause="", **options):
     """They are in effect now, and after each boot."""
     before = machine.sandbox.path(SAVED_RULES).read_text()
     machine.append(SAVED_RULES, script)
     machine.shell(script)
-    return Fault(machine.name, cause, lambda: (machine.sandbox.path(SAVED_RULES).write_text(before), machine.attempt(undo)))
+
+    def remove():
+        machine.sandbox.path(SAVED_RULES).write_text(before)
+        machine.is_spoilt |= not undo
+        machine.attempt(undo)
+
+    return Fault(machine.name, cause, remove, **options)
 
 
 def drop_outside(site, network, match, machine, cause, **options):
@@ -213,7 +220,7 @@ def deleted_credential(site, chance):
 
 @kind
 def dockers_forward_policy(site, chance):
-    return save_rules(site[chance.choice(NODES)], "iptables -P FORWARD DROP")
+    return save_rules(site[chance.choice(CONTROLLERS)], "iptables -P FORWARD DROP", concerns_redundancy=True)
 
 
 @kind
@@ -274,9 +281,8 @@ def vpn_takes_the_default_route(site, chance):
     name = chance.choice(WORKERS)
     vpn = ("ip link add vpn up type bridge; ip route add default dev vpn table 52; "
            f"ip route add throw {PODS[name]}.0/24 table 52; ip rule add priority 5270 to 10.244.0.0/16 lookup 52")
-    fault = save_rules(site[name], vpn, "ip rule delete priority 5270; ip route flush table 52; ip link delete vpn")
-    fault.cause, fault.is_beyond_commands = "program that owns vpn", True
-    return fault
+    undo = "ip rule delete priority 5270; ip route flush table 52; ip link delete vpn"
+    return save_rules(site[name], vpn, undo, "program that owns vpn", is_beyond_commands=True)
 
 
 @kind
@@ -290,9 +296,14 @@ def ruleset_flushed(site, chance):
 
 @kind
 def read_only_disk(site, chance):
-    return change(
-        site[chance.choice(NODES)], "mount -o remount,ro /var/lib/gotunnel", "mount -o remount,rw /var/lib/gotunnel",
-        r"(?i)read-only", must_be_named=True)
+    """Only the kernel can remount a disk on which a file is open, so a read-only view covers it."""
+    machine = site[chance.choice(NODES)]
+    state = f"/var/lib/gotunnel/{machine.role}"
+    cover = (f"mkdir -p /srv/view; mount --bind {state} /srv/view; mount --make-private /srv/view; "
+             f"mount -o remount,bind,ro /srv/view; mount --bind /srv/view {state}; umount /srv/view")
+    # A service that starts meanwhile gets a view of its own.
+    undo = f"umount --lazy {state}; systemctl try-restart {machine.unit}"
+    return change(machine, cover, undo, r"(?i)read-only", must_be_named=True)
 
 
 @kind
@@ -333,9 +344,13 @@ def overlay_has_the_wrong_source(site, chance):
 
     def restart(member):
         site.overlay[name] = member
-        site.restart_flannel(name)
+        node = kubeapi.node(name, site.node(name))
+        node["metadata"]["annotations"] = member.annotations
+        site.world.put(kubeapi.NODES, node)
+        site.restart_flannel(*NODES)
 
-    restart(usual._replace(device="eth0", local=site.world.addresses[name]))
+    address = site.world.addresses[name]
+    restart(usual._replace(device="eth0", local=address, announced=address))
     return Fault(name, rf"restart flannel|{flannel.DEVICE} sends from", lambda: restart(usual), is_beyond_commands=True)
 
 

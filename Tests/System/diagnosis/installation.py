@@ -137,8 +137,9 @@ class Installation:
                 flannel.start(member, [other for other in self.overlay.values() if other.name != name])
                 self[name].shell(FLANNEL_RULES)
 
-    def restart_flannel(self, name):
-        run(name, f"ip link delete {flannel.DEVICE}")
+    def restart_flannel(self, *names):
+        for name in names:
+            self[name].attempt(f"ip link delete {flannel.DEVICE}")
         self.run_flannel()
 
     def failures(self, patience=PATIENCE):
@@ -169,5 +170,5 @@ class Installation:
     def restore(self):
         """Takes back what faults and remedies have left on the machines."""
         for name, machine in self.machines.items():
-            if machine.restore_settings() or machine.has_run_remedies:
+            if machine.restore_settings() or machine.is_spoilt or not machine.admin.is_ready():
                 self.reboot(name)

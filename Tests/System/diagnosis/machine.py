@@ -58,8 +58,8 @@ class Machine:
         self.unit, self.configuration = f"gotunnel-{role}", f"/etc/gotunnel/{role}.yaml"
         self.admin = AdminSocket(sandbox.path(f"/run/gotunnel/{role}.sock"))
         self.is_on = True
-        self.has_run_remedies = False
-        """Since its last boot."""
+        self.is_spoilt = False
+        """Whether its kernel may have something that only a boot removes."""
         self._services = [self.unit]
         commands.run("ip", "netns", "attach", name, sandbox.init)
         world.adopt(name, sandbox.init)
@@ -113,6 +113,8 @@ class Machine:
     def restore_settings(self):
         """Returns whether any had changed."""
         changes = self.shell(f"cd /var/settings; rsync -aRic --delete --no-implied-dirs {' '.join(SETTINGS)} /etc")
+        if "systemd/" in changes:
+            self.shell("systemctl daemon-reload")
         return any(not re.match(r"\.[fdL]\.\.[t.]\.{6}", line) for line in changes.splitlines())
 
     def switch_off(self):
@@ -133,9 +135,8 @@ class Machine:
         gateway = next(line for line in self.shell("ip -o -4 address show eth0").split() if "/" in line).rpartition(".")[0]
         self.world.ip(self.name, *(f"link set {device} up" for device in self._cables()), f"route add default via {gateway}.1")
         self._load_sysctls()
-        self.shell(f"""systemctl daemon-reload; systemctl start ufw; sh {SAVED_RULES}
-            systemctl start --no-block multi-user.target""")
-        self.is_on, self.has_run_remedies = True, False
+        self.shell(f"systemctl start ufw; sh {SAVED_RULES}; systemctl start --no-block multi-user.target")
+        self.is_on, self.is_spoilt = True, False
 
     def _cables(self):
         return [device for device in self.devices() if device in LASTING_DEVICES and device != "lo"]

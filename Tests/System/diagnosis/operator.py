@@ -36,7 +36,7 @@ class Operator:
         self.site, self.seat = site, seat
         self._began, self._notes = time.monotonic(), {}
         self.has_undone = False
-        self._typed = set()
+        self._typed, self._has_command_for_cause = set(), False
 
     def note(self, line):
         self._notes.setdefault(line, time.monotonic() - self._began)
@@ -113,14 +113,16 @@ class Operator:
         """Returns whether there was anything new to do."""
         before = len(self._typed), self.has_undone
         for complaint in complaints:
-            commands = self._commands(complaint)
-            for name, command in commands:
+            for name, command in self._commands(complaint):
+                self._has_command_for_cause |= self._explains(complaint, fault)
                 if (name, command) not in self._typed:
                     self._type(self.site[name], command, f"{complaint.message}; {complaint.remedy}")
-            if not self.has_undone and (fault.is_beyond_commands or not commands) and self._explains(complaint, fault):
-                self.note(f"> undoes the fault, because of {complaint}")
-                self.has_undone = True
-                fault.undo()
+        # A command that does not work must not be rescued by the words beside it.
+        may_undo = not self.has_undone and (fault.is_beyond_commands or not self._has_command_for_cause)
+        if may_undo and any(self._explains(complaint, fault) for complaint in complaints):
+            self.note("> undoes the fault")
+            self.has_undone = True
+            fault.undo()
         return before != (len(self._typed), self.has_undone)
 
     def _explains(self, complaint, fault):
@@ -131,7 +133,7 @@ class Operator:
     def _type(self, machine, command, advice):
         """What a command does to the kernel is saved only if the advice says so."""
         self._typed.add((machine.name, command))
-        machine.has_run_remedies = True
+        machine.is_spoilt = True
         self.note(f"> {machine.name}# {command}")
         if command.startswith("sysctl"):
             settings = re.findall(r"\bnet\.\S+=\w+", command)

@@ -113,8 +113,8 @@ def first_failures(site, fault, chance):
         with site.without(name):
             if name in CONTROLLERS and (failures := site.failures()):
                 return f"without {name}", failures
-        if failures := site.failures():
-            return f"after a reboot of {name}", failures
+    if failures := site.failures():
+        return f"after a reboot of {fault.machine}", failures
     return None
 
 
@@ -149,6 +149,7 @@ def test_one_controllers_advice_makes_everything_work(bench, seed, kind, report)
         outcome = judge(site, operator, fault, chance)
         if not operator.has_undone:
             fault.undo()
+        site[fault.machine].is_spoilt |= outcome in (Outcome.HONEST, Outcome.SILENT)
         site.restore()
     except BaseException:
         print(operator.diary)
