@@ -52,6 +52,7 @@ CHAOS = '"$GOTUNNEL_PROGRAMS/gotunnel-chaos"'
 LAB_PROGRAMS = 'PATH="${KUBELAB_CACHE:-/var/tmp/kubelab-cache}/kubeadm/bin:$PATH" '
 IN_FULL = "GOTUNNEL_LONG=1 "
 GENERATED = {"hosts": "hosts/test_generated.py", "clusters": "hosts/test_clusters.py"}
+OUTCOMES = "diagnosis/test_outcomes.py"
 
 
 def swift(selected: str, *skipped: str, width: int = 1) -> str:
@@ -117,8 +118,9 @@ EVERY_RUN = [
         as_root(system("clusters -m 'not long'"), Load.WAITING),
     ]),
     Suite("changes", "no command strands a machine", DEBUG, 1200, [as_root(system("changes -m 'not long'"), Load.WAITING)]),
-    Suite("diagnosis", "one controller names any machine's rule", DEBUG, 900, [
-        as_root(system("diagnosis -m 'not long'"), Load.WAITING),
+    Suite("diagnosis", "one controller's advice mends any machine", DEBUG, 900, [
+        as_root(system(f"diagnosis -m 'not long' --ignore Tests/System/{OUTCOMES}"), Load.WAITING),
+        as_root(system(OUTCOMES), Load.WAITING, "outcomes"),
     ]),
     Suite("hosts", "generated machines keep what they had, and leak nothing", DEBUG, 1200, [
         as_root(system(f"hosts --ignore Tests/System/{GENERATED['clusters']}"), Load.WAITING),
@@ -227,8 +229,10 @@ SCHEDULE = [
         for subject, spans in {"hosts": ("0-49", "50-99", "100-149", "150-199"), "clusters": ("0-19", "20-39")}.items()
         for seeds in spans
     ]),
-    Suite("diagnosis-long", "100 generated rules", DEBUG, 3600, [
-        as_root("DIAGNOSIS_SEEDS=0-99 " + system("diagnosis/test_generated.py"), Load.WAITING),
+    Suite("diagnosis-long", "100 faults and 100 generated rules", DEBUG, 3600, [
+        *(as_root(f"DIAGNOSIS_SEEDS={seeds} " + system(OUTCOMES), Load.WAITING, f"outcomes {seeds}")
+          for seeds in ("0-49", "50-99")),
+        as_root("DIAGNOSIS_SEEDS=0-99 " + system("diagnosis/test_generated.py"), Load.WAITING, "rules"),
     ]),
     Suite("fleet", "10 000 workers join by invitation", BOTH, 1800, [
         Job(IN_FULL + "GOTUNNEL_FLEET=10000 " + swift("EnrolledFleetTests")),

@@ -167,7 +167,9 @@ def kubelet_stopped(site, chance):
 @kind
 def ufw_on_a_controller(site, chance):
     """Its operator has thought of the ports of Kubernetes."""
-    return change(site[chance.choice(CONTROLLERS)], f"{OPEN_KUBERNETES}; {ENABLE_UFW}")
+    return change(
+        site[chance.choice(CONTROLLERS)], f"{OPEN_KUBERNETES}; {ENABLE_UFW}", f"ufw allow {LINK_PORT}/tcp",
+        f"firewalls allow TCP port {LINK_PORT}")
 
 
 @kind

@@ -31,7 +31,8 @@ iptables -C FORWARD -s 10.244.0.0/16 -j ACCEPT && exit
 iptables -A FORWARD -s 10.244.0.0/16 -j ACCEPT; iptables -A FORWARD -d 10.244.0.0/16 -j ACCEPT
 iptables -t nat -A POSTROUTING -s 10.244.0.0/16 ! -d 10.244.0.0/16 -j MASQUERADE
 """
-CLOSE_OVERLAY = f"nft 'table ip public {{ chain in {{ type filter hook input priority 0; iifname eth0 udp dport {OVERLAY_PORT} drop; }}; }}'"
+CLOSE_OVERLAY = ("nft 'table ip public { chain in { type filter hook input priority 0; "
+                 f"iifname eth0 udp dport {OVERLAY_PORT} drop; }}; }}'")
 
 
 @contextmanager
@@ -90,6 +91,8 @@ class Installation:
         (here / "settings.yaml").write_text(f"kubernetes: {{lan_hosts: [{{address: {NAS}, ports: [{NFS}]}}]}}")
         self["c1"].shell(f"gotunnelctl settings apply {here}/settings.yaml --yes")
         for name in WORKERS:
+            self[name].shell("""mkdir /etc/gotunnel/client.d
+                echo 'client: {health_check_interval: 2s}' > /etc/gotunnel/client.d/quick.yaml""")
             self[name].sandbox.ctl("join", first.ctl("invite", name)["invitation"])
         self["w1"].add_service("shop", "socat TCP-LISTEN:8080,fork,reuseaddr PIPE")
         self["w1"].shell(f"gotunnelctl expose 8080 --port {MAPPED_PORT}")

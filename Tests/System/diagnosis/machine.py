@@ -22,10 +22,11 @@ KERNEL_DEFAULTS = ("net.ipv4.ip_forward=0", "net.ipv4.conf.all.rp_filter=2")
 LASTING_DEVICES = ("lo", "eth0", "lan", "cni0")
 UNIT = "[Service]\nExecStart={}\n[Install]\nWantedBy=multi-user.target\n"
 
-# As the packages do, but without their copy of the program, which has 100 MB in a debug build.
+# As the packages do, but without their copy of the program, which is large in a debug build.
 INSTALL = """
 hostname {name}; echo 127.0.0.1 localhost {name} > /etc/hosts
-mkdir -p /dev/net /var/lib/gotunnel; mknod -m 666 /dev/net/tun c 10 200
+rm -rf /etc/gotunnel /etc/ufw /etc/resolv.conf /etc/sysctl.d; mkdir -p /etc/sysctl.d /dev/net /var/lib/gotunnel
+mknod -m 666 /dev/net/tun c 10 200
 mount -t tmpfs -o size=8m,mode=755 tmpfs /var/lib/gotunnel
 touch /usr/bin/gotunnelctl; mount --bind {programs}/gotunnelctl /usr/bin/gotunnelctl; ln -sf gotunnelctl /usr/bin/{unit}
 cd {units}
@@ -34,14 +35,13 @@ cp gotunnel.sysusers /usr/lib/sysusers.d/gotunnel.conf; systemd-sysusers gotunne
 cp gotunnel.tmpfiles /usr/lib/tmpfiles.d/gotunnel.conf; systemd-tmpfiles --create gotunnel.conf
 dpkg-deb --fsys-tarfile {firewalls}/ufw_*.deb | tar --extract --keep-directory-symlink --directory /
 cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf /etc/ufw/
-rm -f /etc/resolv.conf /etc/sysctl.d/*; touch {saved_rules}
+touch {saved_rules}
 echo net.ipv4.ip_forward=1 > /etc/sysctl.d/50-kubernetes.conf
 systemctl enable ufw
 """
 FORGET = """
 nft flush ruleset
-for table in $(cat /proc/net/ip_tables_names); do iptables-legacy-save -t $table | sed -E '/^-A|^:\\S+ -/d; s/ DROP / ACCEPT /'; done \\
-    | iptables-legacy-restore
+iptables-legacy-save | sed -E '/^-A|^:\\S+ -/d; s/ DROP / ACCEPT /' | iptables-legacy-restore
 for family in -4 -6; do
     ip $family rule flush; ip $family rule add priority 32766 lookup main
     for type in blackhole unreachable prohibit throw; do ip $family route flush table all type $type; done
@@ -105,7 +105,8 @@ class Machine:
     def add_kubelet(self):
         """A stand-in, which echoes inside TLS."""
         self.shell(f"cat {self.world.directory}/api.crt {self.world.directory}/api.key > /etc/kubelet.pem")
-        self.add_service("kubelet", f"socat OPENSSL-LISTEN:{KUBELET_PORT},fork,reuseaddr,backlog=64,verify=0,cert=/etc/kubelet.pem PIPE")
+        listener = f"OPENSSL-LISTEN:{KUBELET_PORT},fork,reuseaddr,backlog=64,verify=0,cert=/etc/kubelet.pem"
+        self.add_service("kubelet", f"socat {listener} PIPE")
 
     def remember_settings(self):
         self.shell(f"cd /etc; mkdir /var/settings; cp -a --parents {' '.join(SETTINGS)} /var/settings")

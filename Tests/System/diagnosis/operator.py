@@ -64,8 +64,8 @@ class Operator:
         if result is None:
             return [Complaint(place, "fault", f"doctor {argument}", "prints no report")]
         return [
-            Complaint(section.get("name", place), line["status"], line.get("subject", ""), line["message"], line.get("remedy", ""))
-            for section in result["daemons"] for line in section["checks"] if line["status"] in ("fault", "warning")]
+            Complaint(part.get("name", place), line["status"], line.get("subject", ""), line["message"], line.get("remedy", ""))
+            for part in result["daemons"] for line in part["checks"] if line["status"] in ("fault", "warning")]
 
     def _rows(self):
         complaints = []

@@ -4,6 +4,7 @@ DIAGNOSIS_SEEDS=7 or 0-9,17 chooses other seeds. Consecutive ones cover all kind
 """
 
 import random
+import re
 import time
 from collections import Counter
 from contextlib import ExitStack
@@ -20,7 +21,8 @@ from .seeds import seeds
 
 pytestmark = [pytest.mark.root, pytest.mark.needs(*PROGRAMS, "conntrack", "socat", "rsync", "cc", "systemctl")]
 SEEDS = seeds("0-1")
-ROUNDS = 3
+ROUNDS, PAUSE = 3, 2
+NET_ADMIN = f"{1 << 12:016x}"
 NOTICE_SECONDS = 12
 """In this time a fault has to show. A silent link is dropped after 8 s at most."""
 
@@ -56,7 +58,8 @@ class Bench:
     def summary(self):
         counts = ", ".join(f"{self.outcomes[outcome]} {outcome.name}" for outcome in Outcome)
         harmful = self.outcomes.total() - self.outcomes[Outcome.HARMLESS]
-        return f"{len(SEEDS)} seeds: {counts}; {self.outcomes[Outcome.MENDED]} of the {harmful} that were not harmless are mended"
+        share = f"{self.outcomes[Outcome.MENDED]} of the {harmful} that were not harmless are mended"
+        return f"{self.outcomes.total()} of {len(SEEDS)} seeds were judged: {counts}; {share}"
 
 
 @pytest.fixture(scope="module")
@@ -73,35 +76,28 @@ def bench(programs, pytestconfig):
             plugins.get_plugin("terminalreporter").write_line(f"\n{bench.summary()}")
 
 
-def look_until(operator, is_enough, seconds):
-    """The last look begins after that time."""
-    deadline = time.monotonic() + seconds
-    while True:
-        is_last = time.monotonic() > deadline
-        if is_enough(complaints := operator.look()) or is_last:
-            return complaints
-        time.sleep(1)
+def lasting_complaints(operator):
+    """For a moment after a boot, a complaint is true."""
+    deadline = time.monotonic() + PATIENCE
+    while (complaints := operator.look()) and time.monotonic() < deadline:
+        time.sleep(PAUSE)
+    return complaints
 
 
 def follow_advice(site, operator, fault):
     """Returns whether anything was done, and the complaints that remain."""
-    complaints, rounds = look_until(operator, bool, NOTICE_SECONDS), 0
-    has_acted = operator.act(complaints, fault)
-    while complaints:
-        if has_acted:
-            rounds += 1
-            site.failures(patience=2)
-        has_acted = False
-
-        def is_enough(found, may_act=rounds < ROUNDS):
-            nonlocal has_acted
-            has_acted = may_act and operator.act(found, fault)
-            return has_acted or not found
-
-        complaints = look_until(operator, is_enough, PATIENCE)
-        if not has_acted:
-            break
-    return rounds > 0, complaints
+    rounds, last_change = 0, time.monotonic()
+    while True:
+        waited = time.monotonic() - last_change
+        complaints = operator.look()
+        is_content = not complaints and (rounds > 0 or waited > NOTICE_SECONDS)
+        if rounds < ROUNDS and operator.act(complaints, fault):
+            rounds, last_change = rounds + 1, time.monotonic()
+            site.failures(patience=PAUSE)
+        elif is_content or waited > PATIENCE:
+            return rounds > 0, complaints
+        else:
+            time.sleep(PAUSE)
 
 
 def first_failures(site, fault, chance):
@@ -121,7 +117,9 @@ def first_failures(site, fault, chance):
 def judge(site, operator, fault, chance):
     has_acted, complaints = follow_advice(site, operator, fault)
     if complaints:
-        operator.note(f"It remains: {'; '.join(map(str, complaints))}\nIt fails: {site.failures(patience=2)}")
+        for complaint in complaints:
+            operator.note(f"It remains: {complaint}")
+        operator.note(f"It fails: {', '.join(site.failures(patience=PAUSE)) or 'nothing'}")
         return Outcome.HONEST
     operator.note("The controller is content.")
     if failed := first_failures(site, fault, chance):
@@ -134,12 +132,28 @@ def judge(site, operator, fault, chance):
     return Outcome.MENDED if has_acted else Outcome.HARMLESS
 
 
+@pytest.mark.parametrize("name", ["c1", "w1"])
+def test_the_daemons_have_only_what_their_units_grant(bench, name):
+    machine = bench.healthy_site()[name]
+    status = machine.shell(f"cat /proc/$(systemctl show --value --property=MainPID {machine.unit})/status")
+    fields = dict(line.split()[:2] for line in status.splitlines() if len(line.split()) > 1)
+    assert (fields["Uid:"], fields["CapEff:"], fields["Seccomp:"]) == (machine.shell("id -u gotunnel").strip(), NET_ADMIN, "2")
+
+
+def test_a_machine_that_is_off_has_lost_its_kernels_state(bench):
+    site = bench.healthy_site()
+    site["w2"].shell("iptables-legacy -P OUTPUT DROP; ip route add throw 10.9.0.0/16 table 52; ip rule add lookup 52")
+    with site.without("w2"):
+        state = site["w2"].shell("nft list ruleset; iptables-legacy -S; ip rule; ip -4 route show table all; ip link")
+    assert not re.search(r"gotunnel|flannel|DROP|(table|lookup) \d", state), state
+
+
 @pytest.mark.parametrize(("seed", "kind"), [
     pytest.param(seed, kind, id=f"{seed}-{kind.__name__}") for seed in SEEDS for kind in [KINDS[seed % len(KINDS)]]])
 def test_one_controllers_advice_makes_everything_work(bench, seed, kind, report):
     chance = random.Random(f"outcome {seed}")
     site, seat = bench.healthy_site(), chance.choice(CONTROLLERS)
-    if alarms := look_until(Operator(site, seat), lambda complaints: not complaints, PATIENCE):
+    if alarms := lasting_complaints(Operator(site, seat)):
         bench.outcomes[Outcome.FALSE_ALARM] += 1
         bench.close()
         pytest.fail("\n".join([Outcome.FALSE_ALARM.value, *map(str, alarms)]), pytrace=False)
