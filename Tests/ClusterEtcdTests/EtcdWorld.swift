@@ -246,7 +246,8 @@ struct EtcdWorld {
         case .portsChanged(let ports): self.servers[name]?.ports = ports
         case .recordsChanged(let changes): for (key, value) in changes { self.servers[name]?.records[key] = value }
         case .unbind(let port, let token): self.servers[name]?.inbox.append(.unbound(port, token: token))
-        case .dial, .memberChanged, .memberForgotten, .entryChanged, .leadershipChanged, .challenge, .spread: break
+        case .dial, .memberChanged, .memberForgotten, .entryChanged, .leadershipChanged, .challenge, .spread, .caughtUp:
+            break
         }
     }
 }

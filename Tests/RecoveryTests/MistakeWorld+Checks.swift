@@ -10,6 +10,8 @@ import TunnelWire
 extension MistakeWorld {
     mutating func check() throws {
         try self.checkRevocations()
+        if self.net.catchUps > 0 { self.situations.insert(.leaderGaveWay) }
+        try self.expect(self.net.catchUps == 0 || !self.isForeseeable, "no leader gives way unless a disk has gone back")
         for machine in self.net.running {
             guard let host = self.net.hosts[machine], let report = host.report else { continue }
             try self.checkTimeline(of: machine, host, report)
@@ -127,6 +129,9 @@ extension MistakeWorld {
                 if self.log.last?.hasPrefix("revert machine \(other) ") == true { self.situations.insert(.revertedAndCaughtUp) }
                 continue
             }
+            try self.expect(
+                !peer.records.history.contains(host.records.history.latest),
+                "machine \(machine), which is only behind machine \(other), gives way")
             try self.expect(
                 host.verdict.status != nil && peer.verdict.status != nil,
                 "machines \(machine) and \(other) report that they differ")

@@ -42,7 +42,8 @@ struct MistakeWorld {
 
     enum Situation: CaseIterable {
         case refused, survivorFollowed, stoodBack, copiesMet, revokedElsewhere, undone, removed
-        case revertedAndCaughtUp, forkReported, twoLeadersReported, removedReturned, originFound, restoredBesideEtcd
+        case revertedAndCaughtUp, leaderGaveWay, forkReported, twoLeadersReported, removedReturned, originFound,
+            restoredBesideEtcd
     }
 
     var situations: Set<Situation> = []
@@ -95,6 +96,10 @@ struct MistakeWorld {
         switch seed % 8 {
         case 1, 5: try self.revert([1], to: 0, staysApart: true)
         case 3: try self.revert([1, 2], to: 2, staysApart: true)
+        case 7:
+            self.net.cutOff = [3]
+            try self.revert([0, 1, 2], to: 2)
+            self.net.run(seconds: 10)
         case 0, 4:
             self.net.cutOff = [1]
             self.loseDisk(1)

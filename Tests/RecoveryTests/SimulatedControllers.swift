@@ -62,6 +62,11 @@ struct SimulatedControllers {
     var clockErrors: [Int: Int64] = [:]
     /// Nil with the embedded engine.
     var etcd: SimulatedEtcd?
+    /// Whether a message from one machine to another is lost.
+    var loses: (_ message: ClusterMessage, _ from: Int, _ to: Int) -> Bool = { _, _, _ in false }
+    /// How often a leader has taken a peer's state, and how often one was offered or sent on request.
+    private(set) var catchUps = 0
+    private(set) var copies = 0
     var rng: SeededGenerator
     private var now = Instant(nanoseconds: 0)
     private var answers: [UInt64: RequestOutcome] = [:]
@@ -121,6 +126,11 @@ struct SimulatedControllers {
         }
         self.feed(.withdraw(id: self.lastRequest), to: machine)
         return self.answers[self.lastRequest]
+    }
+
+    /// For a message that has been delayed.
+    mutating func deliver(_ message: ClusterMessage, from sender: Int, to machine: Int) {
+        if let name = self.hosts[sender]?.voter.name { self.feed(.received(message, from: name), to: machine) }
     }
 
     mutating func run(seconds: Int) {
@@ -256,7 +266,10 @@ struct SimulatedControllers {
                     self.hosts[machine]?.disk = state
                     queue.append((.stored(ticket: ticket), machine))
                 case .send(let message, let peer):
-                    if let target = self.hosts[machine]?.links[peer] { queue.append((.received(message, from: name), target)) }
+                    if case .engine(.copy) = message { self.copies += 1 }
+                    guard let target = self.hosts[machine]?.links[peer], !self.loses(message, machine, target) else { break }
+                    queue.append((.received(message, from: name), target))
+                case .caughtUp: self.catchUps += 1
                 case .answered(let id, let outcome): self.answers[id] = outcome
                 case .etcd(let goal): self.hosts[machine]?.goal = goal
                 default: break

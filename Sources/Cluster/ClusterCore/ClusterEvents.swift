@@ -92,6 +92,8 @@ package enum ClusterAction: Sendable {
     /// Another server's entry has changed; nil if it or its owner is gone.
     case entryChanged(owner: ServerName, RegistryKey, RegistryRecord?)
     case leadershipChanged(Leadership)
+    /// This server has led with an earlier state, as from a reverted snapshot, and takes that peer's.
+    case caughtUp(from: ServerName)
     /// All assigned ports, after a change.
     case portsChanged([MappedPort])
     case recordsChanged(RecordChanges)

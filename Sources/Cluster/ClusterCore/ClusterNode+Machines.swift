@@ -21,7 +21,11 @@ extension ClusterNode {
             }
             self.perform(self.registry.received(message, from: name, peers: self.registryPeers, now: now))
         case .election(let message):
-            guard self.sharesRaft(with: name), self.heeds(message, from: name) else { return }
+            guard self.sharesRaft(with: name) else { return }
+            if case .heartbeat(let heartbeat) = message, self.refusals[name] == .behind(term: heartbeat.term) {
+                self.repeatOffer(to: name, after: heartbeat, now, &rng)
+                return
+            }
             if case .heartbeatReply(let reply) = message { self.checkTerm(by: reply, now, &rng) }
             self.perform(self.election.received(message, from: name, self.electorate, now: now, rng: &rng), now, &rng)
             if case .heartbeat(let heartbeat) = message { self.follow(heartbeat, now, &rng) }

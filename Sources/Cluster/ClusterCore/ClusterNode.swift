@@ -30,6 +30,7 @@ package struct ClusterNode: Sendable {
     /// Digests that arrived before the member exchange, which uses another connection.
     var earlyDigests: [ServerName: RegistryMessage] = [:]
     var refusals: [ServerName: Refusal] = [:]
+    var offers = OfferSchedule()
     var requests = PendingRequests()
     var claims = PortClaims()
     var drains: DrainTurn
@@ -40,7 +41,7 @@ package struct ClusterNode: Sendable {
     var hasLeft = false
     package internal(set) var suspension: Suspension?
     private var announced: Leadership?
-    private var announcedPorts: (position: StatePosition, isCurrent: Bool)?
+    var announcedPorts: (position: StatePosition, isCurrent: Bool)?
     private var announcedRecords = Records()
     private var announcedGoal: EtcdGoal?
     var actions: [ClusterAction] = []

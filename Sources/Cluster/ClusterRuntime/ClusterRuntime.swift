@@ -230,6 +230,8 @@ final class ClusterRuntime {
         case .leadershipChanged(let leadership):
             self.note(leadership)
             self.onUpdate(.leadershipChanged(leadership))
+        case .caughtUp(let name):
+            self.logger.warning("this server led with an earlier state, and takes a peer's", metadata: ["peer": "\(name)"])
         case .answered(let id, let outcome):
             if let promise = self.requests.removeValue(forKey: id) {
                 promise.succeed(outcome)

@@ -265,7 +265,7 @@ struct AgreementWorld {
             self.places[name]?.answers[id] = outcome
             if self.keepsLog { self.log.append("\(name) answered \(id): \(outcome.inWords)") }
         case .recordsChanged(let changes): for (key, value) in changes { self.places[name]?.records[key] = value }
-        case .dial, .memberChanged, .memberForgotten, .entryChanged, .challenge, .spread, .etcd: break
+        case .dial, .memberChanged, .memberForgotten, .entryChanged, .challenge, .spread, .etcd, .caughtUp: break
         }
     }
 

@@ -39,6 +39,26 @@ extension Assignments {
         self.leading?.phase = .writing(write)
     }
 
+    /// Writes a peer's state, which has grown from this leader's. The write is no change of the leader's own, so a peer that is
+    /// still further ahead can do the same.
+    mutating func propose(later state: AssignmentState, storedAt stored: Ballot) {
+        guard var leading = self.leading else { return }
+        let ballot = Ballot(term: leading.term, sequence: self.ballot.sequence + 1)
+        let history: History =
+            state.history.accounts(for: stored)
+            ? state.history.passedOn(at: ballot) : state.history.adding(writeAt: ballot, run: leading.run)
+        var next: AssignmentState = state
+        next.records?[History.recordKey] = history.bytes
+        // No server takes a lower epoch, and a term's first write may have raised it.
+        next.voters = VoterSet(epoch: max(state.voters.epoch, self.state.voters.epoch), voters: state.voters.voters)
+        leading.proposal = EtcdGoal.Write(base: self.position, ballot: ballot, state: next)
+        leading.phase = .writing(LeadingAssignments.Write(base: self.ballot, ballot: ballot, changes: [], answers: []))
+        // What is known about a port may concern an earlier grant of it.
+        leading.left = [:]
+        leading.unusedSince = [:]
+        self.leading = leading
+    }
+
     /// etcd holds the proposal.
     /// - Parameter records: as etcd reports them. They equal the proposal's, but share their storage with the mirror that the
     ///   next proposal is compared with.

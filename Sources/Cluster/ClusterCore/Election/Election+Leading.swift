@@ -100,12 +100,7 @@ extension Election {
         case .voteReply(let reply): self.received(reply, electorate, now, &rng)
         case .heartbeat(let heartbeat): self.received(heartbeat, from: name, electorate, now, &rng)
         case .heartbeatReply(let reply): self.received(reply, from: name, electorate, now, &rng)
-        case .timeoutNow(let term):
-            if term == self.term, !self.isLeading, electorate.includes(self.own), electorate.isBootstrapped {
-                self.campaign(electorate, isTransfer: true, now, &rng)
-            } else {
-                []
-            }
+        case .timeoutNow(let term): term == self.term ? self.takeOver(electorate, now: now, rng: &rng) : []
         }
     }
 }

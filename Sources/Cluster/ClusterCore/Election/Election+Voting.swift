@@ -26,6 +26,12 @@ extension Election {
         self.isLeading ? [] : self.prevote(electorate, now, &rng)
     }
 
+    /// Becomes a candidate whom the voters hear even though they have a leader.
+    mutating func takeOver(_ electorate: Electorate, now: Instant, rng: inout some RandomNumberGenerator) -> [ElectionAction] {
+        guard !self.isLeading, electorate.includes(self.own), electorate.isBootstrapped else { return [] }
+        return self.campaign(electorate, isTransfer: true, now, &rng)
+    }
+
     /// Becomes a candidate for the next term. Its own vote counts once it is on disk.
     mutating func campaign(
         _ electorate: Electorate, isTransfer: Bool, _ now: Instant, _ rng: inout some RandomNumberGenerator

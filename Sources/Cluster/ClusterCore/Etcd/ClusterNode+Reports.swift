@@ -20,6 +20,10 @@ extension ClusterNode {
         )
     }
 
+    var copy: EngineMessage {
+        .copy(self.assignments.state, ballot: self.assignments.ballot, settled: self.assignments.settledBallot)
+    }
+
     mutating func reportIfChanged() {
         guard let report = self.ownReport, report != self.reporting.lastSent else { return }
         self.reporting.lastSent = report
@@ -49,14 +53,19 @@ extension ClusterNode {
     ) {
         let own = self.assignments
         switch message {
-        case .report(let report): self.etcd.reports.set(report, of: name, expires: now + self.etcd.timing.reportLifetime)
+        case .report(let report):
+            self.etcd.reports.set(report, of: name, expires: now + self.etcd.timing.reportLifetime)
+            self.offerState(to: name, after: report, now)
         case .fetch:
             guard own.state.era > .first, self.suspension == nil else { return }
-            self.actions.append(.send(.engine(.copy(own.state, ballot: own.ballot, settled: own.settledBallot)), to: name))
+            self.actions.append(.send(.engine(self.copy), to: name))
         case .copy(let state, let ballot, let settled):
-            guard self.suspension == nil, state.cluster != nil, own.state.cluster == nil || own.state.cluster == state.cluster,
-                StatePosition(of: state, ballot: ballot, settled: settled).supersedes(own.position)
+            guard self.suspension == nil, state.cluster != nil, own.state.cluster == nil || own.state.cluster == state.cluster
             else { return }
+            guard StatePosition(of: state, ballot: ballot, settled: settled).supersedes(own.position) else {
+                self.giveWay(to: state, ballot: ballot, settled: settled, of: name, now, &rng)
+                return
+            }
             if self.isLosing(to: state) { self.refusals[name] = .diverged }
             guard self.mayGiveWay(to: state) else { return }
             self.replaced(self.assignments.adopt(copy: state, ballot: ballot, settled: settled, now: now), now, &rng)

@@ -65,7 +65,7 @@ package struct VoteRequest: Equatable, Sendable {
     package var epoch: UInt64
     /// A PreVote changes and persists nothing.
     package var isPrevote: Bool
-    /// The leader has asked the candidate to take over.
+    /// The leader has asked the candidate to take over, or lacks changes that the candidate has committed.
     package var isTransfer: Bool
     /// The digest of the candidate's bootstrap peers; 0 if an operator requested the bootstrap.
     package var bootstrapPeers: UInt64

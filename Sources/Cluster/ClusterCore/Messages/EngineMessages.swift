@@ -2,12 +2,13 @@ import ClusterAPI
 import NIOCore
 import TunnelWire
 
-/// What servers tell each other once etcd is involved. A cluster that has never been configured for etcd sends none of these.
+/// What servers tell each other once etcd is involved. Any other cluster sends only a `copy`, after a disk has gone back.
 package enum EngineMessage: Equatable, Sendable {
     case report(EngineReport)
     /// Asks for a `copy`.
     case fetch
-    /// The sender's state as it is stored, for a server that has missed a migration or cannot get the latest state from etcd.
+    /// The sender's state as it is stored, for a server that has missed a migration or cannot get the latest state from etcd,
+    /// or unasked for a leader that is only behind.
     case copy(AssignmentState, ballot: Ballot, settled: Ballot)
 
     var channel: ClusterChannel {

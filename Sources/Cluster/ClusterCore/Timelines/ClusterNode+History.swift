@@ -4,8 +4,8 @@ import TunnelWire
 
 /// Why a server does not follow a linked peer. Either case shows that a disk has gone back, as with a reverted snapshot.
 enum Refusal: Equatable, Sendable {
-    /// The peer leads this term without changes that this server has committed, and has made none of its own. A later leader can
-    /// bring it up to date.
+    /// The peer leads this term without changes that this server has committed, and had made none of its own when it was
+    /// refused. It is offered this server's state, and a later leader can bring it up to date too.
     case behind(term: UInt64)
     /// Each has changes that the other lacks, so the operator has to choose.
     case diverged
@@ -27,12 +27,6 @@ extension ClusterNode {
             || !state.history.contains(own.state.history.committed(at: own.settledBallot))
     }
 
-    /// Whether the election may see this message.
-    func heeds(_ message: ElectionMessage, from name: ServerName) -> Bool {
-        guard case .heartbeat(let heartbeat) = message else { return true }
-        return self.refusals[name] != .behind(term: heartbeat.term)
-    }
-
     /// Returns false for a whole state that must not be taken, and then stops following its sender.
     mutating func admits(
         _ message: AssignmentsMessage, from name: ServerName, _ now: Instant, _ rng: inout some RandomNumberGenerator
@@ -45,6 +39,7 @@ extension ClusterNode {
             guard self.isLosing(to: state) else { return true }
             self.refusals[name] = self.hasAll(of: state, at: ballot) ? .behind(term: term) : .diverged
             self.election.unlinked(name, .broken, now: now, rng: &rng)
+            self.offerState(to: name, holding: state, at: ballot, now)
             return false
         case .fetched(term, let ballot, let state) where self.assignments.awaits(ballot, from: name):
             guard self.isLosing(to: state) else { return true }

@@ -18,7 +18,7 @@ extension World {
         case .dial(let name):
             if let peer = self.indices[name], self.slot(place, peer) < 0 { self.planDial(place, peer, after: 0) }
         case .memberChanged(let view): self.memberChanged(view, place)
-        case .memberForgotten, .recordsChanged, .etcd: break
+        case .memberForgotten, .recordsChanged, .caughtUp, .etcd: break
         case .entryChanged(let owner, let key, let record): self.entryChanged(owner, key, record, place)
         case .leadershipChanged(let leadership): self.leadershipChanged(leadership, place)
         case .portsChanged(let ports): self.bind(place, ports)
