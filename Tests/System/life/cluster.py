@@ -2,8 +2,10 @@
 
 import re
 import shlex
+import shutil
 
 from tunnelkit.commands import wait_for
+from tunnelkit.hosts import run
 
 SERVERS = ("c1", "c2", "c3")
 
@@ -23,6 +25,46 @@ def set_up(world, servers):
 
 def add_controller(world, name, invitation):
     world.machine(name, "server").set_up("join", invitation, "--advertise", world.addresses[name], "--yes")
+
+
+def start_etcd(world):
+    """On c3's host. Returns its URL."""
+    url = "http://203.0.113.13:2379"
+    world.children.start("etcd", [
+        "nsenter", "--net=/run/netns/c3", "etcd", "--data-dir", world.directory / "etcd", "--listen-client-urls", url,
+        "--advertise-client-urls", url])
+    wait_for("etcd listens", lambda: ":2379" in run("c3", "ss -Hltn"))
+    return url
+
+
+def revert_two_past_a_revocation(world, has_etcd=False):
+    """After a power cut, c1 and c2 run on a state in which w2 is not revoked yet. c3 knows better, and is still down."""
+    def cut_power(*names):
+        for name in [*names, *["etcd"] * has_etcd]:
+            world.children.kill(name)
+
+    def start(*names):
+        if has_etcd:
+            start_etcd(world)
+        for name in names:
+            world[name].start()
+        wait_for("c1 has a leader", lambda: world["c1"].status()["leader"])
+
+    disks = [world["c1"].state, world["c2"].state, *[world.directory / "etcd"] * has_etcd]
+    cut_power(*SERVERS)
+    for disk in disks:
+        shutil.copytree(disk, disk.with_suffix(".snapshot"))
+    start(*SERVERS)
+    world.must("c1", "revoke", "w2")
+    wait_for("c3 has the revocation", lambda: workers(world["c3"]) == ["w1"])
+    # A stop waits for the disk, so c3 remembers that the revocation was committed.
+    world["c3"].stop()
+    cut_power("c1", "c2")
+    for disk in disks:
+        shutil.rmtree(disk)
+        disk.with_suffix(".snapshot").rename(disk)
+    start("c1", "c2")
+    world.wait_for_links("w2", 2)
 
 
 def back_up(world, name="c1"):

@@ -8,7 +8,7 @@ import pytest
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import run
 
-from .cluster import SERVERS, add_controller, advised, assert_works, back_up, files, give_up, refusal, set_up, workers
+from .cluster import SERVERS, add_controller, advised, assert_works, back_up, files, give_up, refusal, set_up, start_etcd, workers
 
 pytestmark = pytest.mark.root
 
@@ -161,19 +161,11 @@ def test_a_lost_majority_twice(world):
 @pytest.mark.needs("etcd")
 @pytest.mark.parametrize("is_etcd_lost", [False, True])
 def test_with_etcd(world, is_etcd_lost):
-    def start_etcd():
-        url = "http://203.0.113.13:2379"
-        world.children.start("etcd", [
-            "nsenter", "--net=/run/netns/c3", "etcd", "--data-dir", world.directory / "etcd", "--listen-client-urls", url,
-            "--advertise-client-urls", url])
-        wait_for("etcd listens", lambda: ":2379" in run("c3", "ss -Hltn"))
-        return url
-
     world.set_names({"localhost": "127.0.0.1"})
     for number, name in enumerate((*SERVERS, "w1", "w2"), start=11):
         world.host(name, f"203.0.113.{number}")
     c1, c2 = world.machine("c1", "server"), world.machine("c2", "server")
-    c1.set_up("init", "--advertise", "203.0.113.11", "--engine", "etcd", "--etcd-endpoints", start_etcd())
+    c1.set_up("init", "--advertise", "203.0.113.11", "--engine", "etcd", "--etcd-endpoints", start_etcd(world))
     c2.set_up("join", c1.invite("--controller"), "--advertise", "203.0.113.12")
     world.join("w1")
     file, cluster = back_up(world), c1.ctl("status")["cluster"]
@@ -185,7 +177,7 @@ def test_with_etcd(world, is_etcd_lost):
     if is_etcd_lost:
         world.children.kill("etcd")
         shutil.rmtree(world.directory / "etcd")
-        start_etcd()
+        start_etcd(world)
     world.restore("c1", file)
     assert c1.status()["term"] > term
     assert c1.ctl("status")["cluster"] == cluster
