@@ -57,6 +57,7 @@ def revert_two_past_a_revocation(world, has_etcd=False):
     start(*SERVERS)
     world.must("c1", "revoke", "w2")
     wait_for("c3 has the revocation", lambda: workers(world["c3"]) == ["w1"])
+    term = world["c3"].status()["term"]
     # A stop waits for the disk, so c3 remembers that the revocation was committed.
     world["c3"].stop()
     cut_power("c1", "c2")
@@ -64,6 +65,10 @@ def revert_two_past_a_revocation(world, has_etcd=False):
         shutil.rmtree(disk)
         disk.with_suffix(".snapshot").rename(disk)
     start("c1", "c2")
+    # Unless their term is beyond c3's, its start causes an election, which may find its state. A stop can add one term.
+    while world["c1"].status()["term"] <= term + 1:
+        cut_power("c1", "c2")
+        start("c1", "c2")
     world.wait_for_links("w2", 2)
 
 
