@@ -41,7 +41,7 @@ import Testing
         summary.answers["w2"] = nil
         summary.answers["w3"] = self.answer("workloads", "skipped", "needs root")
         let own = summary.sections[0]
-        #expect(own.leftOut == ["w1", "w2", "w4", "n1"])
+        #expect(DoctorReport(summary.sections).text.hasSuffix("; left out: w1, w2, w4, n1\n"))
         for words in [
             ["w1", "remote_doctor"], ["w2", "time ran out"], ["w4", "offline"], ["n1", "no gotunnel"], ["on w3", "needs root"],
         ] {

@@ -95,7 +95,7 @@ struct ReportText {
         var paragraphs: [[String]] = opening
         var headings: [String]? = heading.map { [$0] }
         for problem in warnings + faults {
-            if problem.headings != headings { paragraphs.append([problem.headings.joined(separator: ", ")]) }
+            if problem.headings != headings { paragraphs.append([PrintableText.list(problem.headings, limit: 10)]) }
             headings = problem.headings
             paragraphs[paragraphs.count - 1].append(Self.line(of: problem.finding))
         }
@@ -123,8 +123,10 @@ struct ReportText {
     private func summary(faults: Int, warnings: Int) -> String {
         let skipped: [Finding.Check] = self.sections.flatMap(\.checks).filter { $0.status == .skipped }.map(\.check)
         let unchecked: String = Finding.Check.allCases.filter(skipped.contains).map(\.rawValue).joined(separator: ", ")
+        let leftOut: [String] = self.sections.flatMap { $0.leftOut ?? [] }.map { PrintableText.clean($0) }
         return "\(counted(faults, "fault")), \(counted(warnings, "warning")), \(skipped.count) skipped"
             + (unchecked.isEmpty ? "" : "; not checked: \(unchecked)")
+            + (leftOut.isEmpty ? "" : "; left out: \(PrintableText.list(leftOut, limit: 5))")
     }
 
     /// Findings that differ only in their subjects become one. What has passed keeps a row for each subject.
