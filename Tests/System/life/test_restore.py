@@ -6,7 +6,6 @@ import shutil
 
 import pytest
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import run
 
 from .cluster import SERVERS, add_controller, advised, assert_works, back_up, files, give_up, refusal, set_up, start_etcd, workers
 
