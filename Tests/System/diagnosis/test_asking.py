@@ -44,6 +44,18 @@ def test_a_controller_prints_another_machines_diagnosis(site, name):
     assert any(expected in line for line in problems), problems
 
 
+def test_a_controller_tries_the_pods_of_the_worker_that_it_asks(site):
+    drop = "nft 'table ip host { chain pass { type filter hook forward priority 0 ; oifname cni0 drop ; } ; }'"
+    with site.changed("w1", drop, "nft delete table ip host"):
+        problems = site.problems("w1")
+    assert any(line.startswith("fault Node w1: none of 2 pods answers") and "oifname" in line for line in problems), problems
+
+
+def test_a_node_that_does_not_forward_knows_it(site):
+    with site.changed("w1", "sysctl -w net.ipv4.ip_forward=0", "sysctl -w net.ipv4.ip_forward=1"):
+        assert any(line.startswith("fault net.ipv4.ip_forward: is 0") for line in site.problems(on="w1"))
+
+
 def test_a_kubelet_that_only_the_apiserver_does_not_reach_has_its_worker_asked(site):
     kubectl = site.world.directory / "kubectl"
     usual = kubectl.read_text()

@@ -95,9 +95,9 @@ def test_host_firewall_drops_intercepted_connections(site):
     site.on_worker("nft add table inet host ; add chain inet host in { type filter hook input priority 0 ; }")
     try:
         site.on_worker("nft add rule inet host in tcp dport 6443 drop")
-        words = f"{APISERVER}:6443", "tcp dport 6443 drop", "meta mark & 0x1000 == 0x1000"
-        wait_for_finding(site, "client", "fault interception", *words)
-        site.on_worker("nft insert rule inet host in meta mark & 0x1000 == 0x1000 accept")
+        remedy = "nft insert rule inet host in meta mark and 0xffff == 0x1000 accept"
+        wait_for_finding(site, "client", "fault interception", f"{APISERVER}:6443", "tcp dport 6443 drop", remedy)
+        site.on_worker(remedy)
         wait_for_finding(site, "client", "ok interception", APISERVER)
     finally:
         site.on_worker("nft delete table inet host")

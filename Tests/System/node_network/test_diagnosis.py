@@ -44,7 +44,7 @@ def test_a_cloud_images_rule_is_named_with_its_remedy(pair):
     assert ask("c1", address, KUBELET_PORT) == "OSError"
     (line,) = (line for line in doctor(pair.w1, "nodes") if line.startswith("fault"))
     assert 'rule "-A INPUT -j REJECT --reject-with icmp-host-prohibited"' in line
-    run("w1", re.search(r'run "(.*)"', line)[1])
+    run("w1", *re.search(r'run "(.*)"', line)[1].split("; "))
     assert ask("c1", address, KUBELET_PORT).startswith("w1 ")
     assert not any(line.startswith("fault") for line in doctor(pair.w1, "nodes"))
 
