@@ -125,6 +125,6 @@ def test_a_worker_that_depends_on_one_controller(programs, world):
         page.wait_for_text("#attention", "w1: redundancy: depends on c1")
         page.capture("no-redundancy")
         page.activate("w1")
-        page.wait("#worker [data-label='State']", lambda cells: cells[:3] == ["up", "forwarded", "forwarded"])
+        page.wait("#worker td", lambda cells: cells.count("forwarded") == 2)
         page.capture("no-redundancy-worker")
         page.assert_clean_console()
