@@ -137,6 +137,8 @@ class Machine:
         self.world.ip(self.name, *(f"link set {device} up" for device in self._cables()), f"route add default via {gateway}.1")
         self._load_sysctls()
         self.shell(f"systemctl start ufw; sh {SAVED_RULES}; systemctl start --no-block multi-user.target")
+        # The CNI plugin `bridge`, which flannel uses, does this for each new pod.
+        self.sysctl("net.ipv4.ip_forward=1")
         self.is_on, self.is_spoilt = True, False
 
     def _cables(self):
