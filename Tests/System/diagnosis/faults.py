@@ -216,8 +216,8 @@ def rule_before_a_pod(site, chance):
 def deleted_credential(site, chance):
     machine = site[chance.choice(NODES)]
     name = "cluster-secret" if machine.role == "server" else "worker-token"
-    return change(
-        machine, f"rm /etc/gotunnel/secrets/{name}", f"cp -a /var/settings/gotunnel/secrets/{name} /etc/gotunnel/secrets", name)
+    undo = f"cp -a /var/settings/gotunnel/secrets/{name} /etc/gotunnel/secrets; systemctl restart {machine.unit}"
+    return change(machine, f"rm /etc/gotunnel/secrets/{name}", undo, name)
 
 
 @kind
@@ -310,7 +310,7 @@ def read_only_disk(site, chance):
 
 @kind
 def provider_closes_one_controller_to_a_worker(site, chance):
-    return close_to_worker(site, chance, 1, BLOCKED)
+    return close_to_worker(site, chance, 1, rf"{BLOCKED}|packets pass .* port {LINK_PORT}")
 
 
 @kind

@@ -14,6 +14,7 @@ END = r"(?=$|[;,)]|\.(?:\s|$)| (?:there|here|on|and|or|if|to|as|again|first)\b)"
 COMMAND = re.compile(rf'"({PROGRAMS} [^"]+)"|(?:\brun|\bas in|^) ?(?:sudo )?({PROGRAMS} .+?){END}')
 PLACEHOLDER = re.compile(r"\b(?:NAME|ADDRESS|DEVICE|ROUTER|TARGET|PORT)\b")
 ONLY_LOOKS = re.compile(r"gotunnelctl (?:doctor|nodes|routes|ping|status|config check|streams)|systemctl status")
+CHECK_FILES = re.compile(r"run (?:sudo )?gotunnelctl config check")
 GIVES_UP = re.compile(r"gotunnelctl (?:remove|leave)")
 """These are advised for a machine that is gone for good, and none is."""
 
@@ -55,6 +56,10 @@ class Operator:
         complaints += rows
         for place, name in sorted(asked):
             complaints += self._doctor(place, name)
+        checked = {self._place(each, "") for each in complaints if CHECK_FILES.search(each.remedy)}
+        for name in sorted(checked):
+            if (result := self.site[name].attempt("gotunnelctl config check")).returncode:
+                complaints.append(Complaint(name, "fault", "config check", " ".join((result.stdout + result.stderr).split())))
         for complaint in complaints:
             self.note(str(complaint))
         return complaints

@@ -25,6 +25,8 @@ ROUNDS, PAUSE = 3, 2
 NET_ADMIN = f"{1 << 12:016x}"
 NOTICE_SECONDS = 12
 """In this time a fault has to show. A silent link is dropped after 8 s at most."""
+REDUNDANCY_SECONDS = 15
+"""A daemon reports a lack of redundancy only after it has lasted this long."""
 
 
 class Outcome(Enum):
@@ -88,7 +90,7 @@ def follow_advice(site, operator, fault):
     """Returns whether anything was done, and the complaints that remain."""
     rounds, last_change = 0, time.monotonic()
     while True:
-        waited = time.monotonic() - last_change
+        waited = time.monotonic() - last_change - (REDUNDANCY_SECONDS if fault.concerns_redundancy else 0)
         complaints = operator.look()
         is_content = not complaints and (rounds > 0 or waited > NOTICE_SECONDS)
         if rounds < ROUNDS and operator.act(complaints, fault):
