@@ -64,7 +64,7 @@ def save_rules(machine, script, undo="", cause="", **options):
 
     def remove():
         machine.sandbox.path(SAVED_RULES).write_text(before)
-        machine.is_spoilt |= not undo
+        machine.is_spoilt = True
         machine.attempt(undo)
 
     return Fault(machine.name, cause, remove, **options)
@@ -87,7 +87,7 @@ def close_to_worker(site, chance, count, cause):
 def generated_rule(site, chance, make_path):
     one, other = chance.choice([ends for way, *ends in paths.PATHS if way is make_path])
     rule = rules.draw(chance.randrange(10_000), chance.choice(make_path(site, one, other).places))
-    return change(site[rule.machine], rule.add, rule.remove, rule.name, detail=" ".join(rule.add.split()))
+    return save_rules(site[rule.machine], rule.add, rule.remove, rule.name, detail=" ".join(rule.add.split()))
 
 
 @kind
@@ -261,7 +261,7 @@ def mtu_black_hole(site, chance):
 def unreadable_configuration(site, chance):
     machine = site[chance.choice(NODES)]
     file = machine.configuration
-    return change(machine, f"chmod 600 {file}", f"chmod 644 {file}", r"(?i)permission|cannot (be )?read|may not (read|examine)")
+    return change(machine, f"chmod 600 {file}", f"chmod 644 {file}", r"(?i)permission|cannot (be )?read|may not read|unreadable")
 
 
 @kind

@@ -136,7 +136,7 @@ class Machine:
         gateway = next(line for line in self.shell("ip -o -4 address show eth0").split() if "/" in line).rpartition(".")[0]
         self.world.ip(self.name, *(f"link set {device} up" for device in self._cables()), f"route add default via {gateway}.1")
         self._load_sysctls()
-        self.shell(f"systemctl start ufw; sh {SAVED_RULES}; systemctl start --no-block multi-user.target")
+        self.shell(f"systemctl start ufw; sh {SAVED_RULES} || :; systemctl start --no-block multi-user.target")
         # The CNI plugin `bridge`, which flannel uses, does this for each new pod.
         self.sysctl("net.ipv4.ip_forward=1")
         self.is_on, self.is_spoilt = True, False

@@ -87,6 +87,8 @@ class Operator:
         for preposition, name in re.findall(r"gotunnelctl doctor (on )?(there|[cw]\d)\b", complaint.remedy):
             name = self._place(complaint, "there") if name == "there" else name
             yield (name, "") if preposition else (self.seat, name)
+        if "run sudo gotunnelctl doctor" in complaint.remedy:
+            yield complaint.machine, ""
 
     def _names_in(self, text):
         """In the order of the text."""
