@@ -26,7 +26,7 @@ import Testing
 
     @Test func aFaultOnAnyMachineCounts() {
         var summary = self.summary()
-        summary.answers["w2"] = self.answer("configuration", "fault")
+        summary.answers[DaemonID(name: "w2", role: .worker)] = self.answer("configuration", "fault")
         #expect(summary.sections.map(\.name) == ["c1", "w2"])
         #expect(DoctorReport(summary.sections).faults == 1)
     }
@@ -37,9 +37,9 @@ import Testing
                 NodeRow(name: "w4", role: .worker, state: .offline), NodeRow(name: "n1", role: .other, state: .unknown),
             ]
         var summary = FleetSummary(own: self.summary().own, culprits: [], machines: rows, answers: self.summary().answers)
-        summary.answers["w1"] = InquiryAnswer(refusal: "it has client.remote_doctor: false")
-        summary.answers["w2"] = nil
-        summary.answers["w3"] = self.answer("workloads", "skipped", "needs root")
+        summary.answers[DaemonID(name: "w1", role: .worker)] = InquiryAnswer(refusal: "it has client.remote_doctor: false")
+        summary.answers[DaemonID(name: "w2", role: .worker)] = nil
+        summary.answers[DaemonID(name: "w3", role: .worker)] = self.answer("workloads", "skipped", "needs root")
         let own = summary.sections[0]
         #expect(DoctorReport(summary.sections).text.hasSuffix("; left out: w1, w2, w4, n1\n"))
         for words in [
@@ -49,23 +49,29 @@ import Testing
         }
     }
 
+    @Test func aWorkerDoesNotAnswerForTheControllerOfItsName() {
+        let rows = self.summary().machines + [NodeRow(name: "c2", role: .worker, state: .online)]
+        let summary = FleetSummary(own: self.summary().own, culprits: [], machines: rows)
+        #expect(summary.toAsk.filter { $0.name == "c2" }.map(\.role) == [.controller, .worker])
+    }
+
     @Test func thoseAtFaultAreAskedFirst() {
-        #expect(self.summary(own: [Finding(.nodes, .fault, about: "w3", "fails")]).toAsk == ["w3", "c2", "w1", "w2"])
+        #expect(self.summary(own: [Finding(.nodes, .fault, about: "w3", "fails")]).toAsk.map(\.name) == ["w3", "c2", "w1", "w2"])
     }
 
     @Test(arguments: [("limits", 0), ("dns", 1)]) func whatAMachineHasReportedIsSaidOnce(check: String, kept: Int) {
         var reported = Finding(.workers, .warning, about: "w1", "state_dir: its disk is full")
         reported.risk = .stateDirectory
         var summary = self.summary(own: [reported])
-        summary.answers["w1"] = self.answer(check, "fault")
+        summary.answers[DaemonID(name: "w1", role: .worker)] = self.answer(check, "fault")
         #expect(summary.sections[0].checks[.workers].count == kept)
     }
 
     @Test func anotherControllerDoesNotRepeatWhatConcernsTheCluster() {
         var summary = self.summary(own: [Finding(.versions, .warning, "mixed"), Finding(.limits, .warning, "full")])
-        summary.answers["c2"] = self.answer("versions", "warning", "mixed")
+        summary.answers[DaemonID(name: "c2", role: .controller)] = self.answer("versions", "warning", "mixed")
         #expect(summary.sections.map(\.name) == ["c1"])
-        summary.answers["c2"] = self.answer("limits", "warning", "full")
+        summary.answers[DaemonID(name: "c2", role: .controller)] = self.answer("limits", "warning", "full")
         #expect(summary.sections.map(\.name) == ["c1", "c2"])
     }
 }

@@ -79,7 +79,8 @@ import Testing
     }
 
     @Test func aPodsPacketThatMissesTheOverlayBlamesARoute() {
-        var evidence = TraceVerdict.Evidence(sender: "w1", receiver: "w2", outcome: Probe.Outcome(.failed), needsOverlay: true)
+        var evidence = TraceVerdict.Evidence(
+            sender: "w1", receiver: "w2", outcome: Probe.Outcome(.failed), isForPod: true, crossesTunnel: true)
         evidence.reports = [("w1", TraceReport(ends: [self.end(.request, out: "wg0")])), ("w2", TraceReport(ends: []))]
         #expect(TraceVerdict(evidence)?.text.hasSuffix("and not by the CNI's overlay, so a route on w1 diverts it") == true)
     }

@@ -89,7 +89,7 @@ import Testing
             }
             chain filter_INPUT_ZONES {
             iifname "gotunnel0" goto filter_IN_gotunnel0-client
-            goto filter_IN_public
+            iifname "eth0" goto filter_IN_public
             }
             chain filter_IN_gotunnel0-client {
             accept
@@ -108,7 +108,9 @@ import Testing
             """
         let listing = FirewallListing(iptables: "", nft: nft)
         let blocks = PlainFirewall.blocks(of: [.init(number, .tcp, at: nil, isForEveryone: true)], uplink: "eth0", in: listing)
-        #expect(blocks.map { $0.command.hasSuffix("firewall-cmd --permanent --add-port=20080/tcp") } == (isClosed ? [true] : []))
+        #expect(
+            blocks.map { $0.command.hasSuffix("firewall-cmd --permanent --zone=public --add-port=20080/tcp") }
+                == (isClosed ? [true] : []))
         #expect(Firewalld(.client).isActive(in: listing))
         #expect(Firewalld(.client).hasRules(for: FirewallNeeds(mark: 0x1000, nodeNetwork: .client), in: listing))
         #expect(!Firewalld(.server).hasRules(for: FirewallNeeds(nodeNetwork: .server), in: listing))

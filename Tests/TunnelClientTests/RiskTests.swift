@@ -39,7 +39,7 @@ import TunnelWire
     ])
     mutating func theReasonFitsTheWayAndAReport(address: String?, words: String) throws {
         let reason = try #require(self.status(at: 0) { $0.announced = Self.three.mapValues { _ in address } }.reason)
-        #expect(reason.contains(words) && reason.contains("require_redundancy: false") && reason.utf8.count <= Limits.text)
+        #expect(reason.contains(words) && reason.contains("redundancy: {workers: false}") && reason.utf8.count <= Limits.text)
     }
 }
 

@@ -62,8 +62,9 @@ package struct AdminClient: Sendable {
     }
 
     /// The daemon bounds the wait, and may dial a peer first.
-    package func inquire(_ inquiry: Inquiry, of machine: String) async throws -> InquiryAnswer {
-        try await post("/v1/inquire", InquiryRequest(machine: machine, inquiry: inquiry), timeout: inquiry.timeout + .seconds(6))
+    package func inquire(_ inquiry: Inquiry, of machine: String, as role: NodeRow.Role? = nil) async throws -> InquiryAnswer {
+        try await post(
+            "/v1/inquire", InquiryRequest(machine: machine, role: role, inquiry: inquiry), timeout: inquiry.timeout + .seconds(6))
     }
 
     package func announce(_ request: AnnounceRequest) async throws -> AnnounceResult {

@@ -2,11 +2,14 @@
 package struct InquiryRequest: Codable, Sendable {
     /// The name or an address of a controller, a worker or its Node.
     package var machine: String
+    /// Which is meant if a controller and a worker have that name; by default the worker.
+    package var role: NodeRow.Role?
     package var inquiry: Inquiry
 
-    private enum CodingKeys: String, CodingKey { case machine, inquiry }
+    private enum CodingKeys: String, CodingKey { case machine, role, inquiry }
 
-    package init(machine: String, inquiry: Inquiry) {
+    package init(machine: String, role: NodeRow.Role? = nil, inquiry: Inquiry) {
+        self.role = role
         self.machine = machine
         self.inquiry = inquiry
     }

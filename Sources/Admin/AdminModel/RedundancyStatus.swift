@@ -7,7 +7,7 @@ package struct RedundancyStatus: Codable, Sendable, Equatable {
         case pending
         /// The worker would be cut off with one controller.
         case dependent
-        /// The cluster settings say `require_redundancy: false`.
+        /// The cluster settings say `redundancy: {workers: false}`.
         case waived
         /// The worker has no link, its cluster has one controller, or it has `client.links: 1`.
         case unchecked
@@ -18,8 +18,10 @@ package struct RedundancyStatus: Codable, Sendable, Equatable {
     package var controllers: [String]
     /// On which controller it depends, and what to do; left out unless the state is `pending` or `dependent`.
     package var reason: String?
+    /// Beside a reason: true if all controllers have one address, which may well move to another one; left out otherwise.
+    package var sharedAddress: Bool?
 
-    private enum CodingKeys: String, CodingKey { case state, controllers, reason }
+    private enum CodingKeys: String, CodingKey { case state, controllers, reason, sharedAddress }
 
     package init(_ state: State, controllers: [String], reason: String? = nil) {
         self.state = state

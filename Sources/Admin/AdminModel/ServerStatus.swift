@@ -72,8 +72,8 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var removed: Bool?
     /// What is wrong on this machine and has no key of its own; absent if there is nothing.
     package var findings: [ReportedFinding]?
-    /// True if the cluster settings say `require_redundancy: false`; absent otherwise.
-    package var redundancyWaived: Bool?
+    /// True if the cluster settings say `redundancy: {quorum: false}`; absent otherwise.
+    package var acceptsTwoVoters: Bool?
     /// The absolute path of its configuration file; nil from a daemon before version 0.8.0.
     package var config: String?
 
@@ -81,7 +81,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
         case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes, committed
-        case workerVersions, recentElections, findings, split, removed, redundancyWaived, config
+        case workerVersions, recentElections, findings, split, removed, acceptsTwoVoters, config
     }
 
     package init(

@@ -34,7 +34,7 @@ package final class GotunnelClient: Service {
     let links: LinkCounts
     let budget: MemoryBudget
     let totals: TransportTotals
-    private let configEnvironment: ConfigEnvironment
+    let configEnvironment: ConfigEnvironment
     let configuration: String
     private let logger: Logger
     private let group: MultiThreadedEventLoopGroup

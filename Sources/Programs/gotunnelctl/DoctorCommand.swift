@@ -2,6 +2,7 @@ import AdminClient
 import AdminModel
 import ArgumentParser
 import Doctor
+import FoundationEssentials
 import Glibc
 import Provisioning
 import Settings
@@ -66,7 +67,7 @@ struct DoctorCommand: AsyncParsableCommand {
             if isatty(STDERR_FILENO) == 1 { return Console.remark((done > 1 ? "\u{1b}[A" : "") + line) }
             if done == total || done.isMultiple(of: max(10, total / 10)) { Console.remark(line) }
         }
-        scope.asksOthers = !forServer
+        scope.isForServer = forServer
         return scope
     }
 
@@ -84,6 +85,8 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // Finding the configuration may change the working directory.
+        let start: String = FileManager.default.currentDirectoryPath
         let report: DoctorReport
         do {
             let files = try await ConfigSource.locateOrAskDaemon(config).map {
@@ -100,7 +103,12 @@ struct DoctorCommand: AsyncParsableCommand {
         } else {
             Console.write(report.text)
         }
-        if let bundle { try await writeBundle(to: bundle, with: report, timeout: try parsedTimeout()) }
+        if let bundle {
+            let hasMoved: Bool = FileManager.default.currentDirectoryPath != start
+            try await writeBundle(
+                to: hasMoved && !bundle.hasPrefix("/") ? "\(start)/\(bundle)" : bundle, with: report, timeout: try parsedTimeout()
+            )
+        }
         if report.faults > 0 { throw ExitCode(1) }
     }
 }

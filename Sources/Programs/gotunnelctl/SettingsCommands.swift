@@ -13,7 +13,7 @@ struct SettingsCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings", abstract: "Show and change the cluster settings.",
         discussion: """
-            The cluster stores services, clients, exposures.ports, exposures.allow_bind and require_redundancy. With the node \
+            The cluster stores services, clients, exposures.ports, exposures.allow_bind and redundancy. With the node \
             network, it also stores these under kubernetes:
 
               allow_ports      further ports that the Nodes admit from the tunnel

@@ -69,7 +69,8 @@ package struct Examination: Sendable {
     private func sections() async -> [DoctorReport.Section] {
         let path = self.configuration.path
         if HostProbe.isClosedToUser(self.configuration) {
-            return [.init(config: path, checks: [DaemonDiagnosis.lackOfPrivilege])]
+            let finding: Finding = self.scope.isForServer ? DaemonDiagnosis.unreadable(path) : DaemonDiagnosis.lackOfPrivilege
+            return [.init(config: path, checks: [finding])]
         }
         let settings = self.configuration.settings
         let validity = DaemonDiagnosis.configuration(
@@ -93,7 +94,7 @@ package struct Examination: Sendable {
         let daemon = await self.daemon(.server, settings.admin)
         // The check `daemon` reports a server that does not answer.
         let fleet: Fleet? =
-            self.scope.asksOthers && daemon.server != nil
+            !self.scope.isForServer && daemon.server != nil
             ? try? await Fleet(AdminClient(socket: daemon.socket, timeout: self.timeout)) : nil
         // The check `configuration` reports why they cannot be read.
         let credentials = try? settings.credentials(in: self.environment)
@@ -221,7 +222,8 @@ package struct Examination: Sendable {
         let probe = ServerProbe(link: link, provider: settings.tlsProvider, timeout: self.timeout)
         let names: [HostPort: Set<String>] = GotunnelClient.learnedNames(stateDirectory: settings.stateDirectory)
         return ServerDiagnosis(
-            servers: await probe.facts(of: targets, policy: policy), names: names, redundancy: status?.redundancy)
+            servers: await probe.facts(of: targets, policy: policy), names: names, redundancy: status?.redundancy,
+            isForController: self.scope.isForServer)
     }
 
     private func paths(of daemon: DaemonFacts) async -> [RouteRow] {
@@ -231,7 +233,13 @@ package struct Examination: Sendable {
     }
 
     private func daemon(_ role: Role, _ admin: AdminSettings) async -> DaemonFacts {
-        await HostProbe.daemon(role, config: self.configuration.path, socket: admin.socket, timeout: self.timeout)
+        var facts: DaemonFacts = await HostProbe.daemon(
+            role, config: self.configuration.path, socket: admin.socket, timeout: self.timeout)
+        // As in a container with a read-only file system.
+        if facts.isStopped, self.scope.isForServer {
+            facts.state = .forbidden("it runs, but has no admin socket at \(admin.socket)")
+        }
+        return facts
     }
 
     private func nextStart(_ daemon: DaemonFacts, _ needs: FirewallNeeds) async -> [Finding] {

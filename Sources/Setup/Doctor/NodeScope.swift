@@ -2,8 +2,8 @@
 package struct NodeScope: Sendable {
     /// On a controller: every Node is tried, and every machine is asked for its own diagnosis.
     let isComplete: Bool
-    /// False where a daemon runs `doctor` for a server, which would otherwise start inquiries of its own.
-    package var asksOthers: Bool = true
+    /// A daemon runs `doctor` to answer a server. That daemon is thus running, and must start no inquiries of its own.
+    package var isForServer: Bool = false
     let progress: @Sendable (_ done: Int, _ total: Int) -> Void
 
     /// How many Nodes are tried unless it is complete.

@@ -70,6 +70,34 @@ def test_doctor_asks_every_machine_or_says_why_not(world):
     assert "will not start again until gotunnelctl config check passes" in worker["checks"][0]["remedy"]
 
 
+def test_a_machine_with_both_daemons_gives_two_diagnoses(world):
+    set_up(world)
+    world.host("c2", "203.0.113.12")
+    server = world.machine("c2", "server")
+    server.set_up("join", world["c1"].invite("--controller"), "--advertise", "203.0.113.12")
+    client = world.machine("both", "client", host="c2")
+    client.ctl("join", world["c1"].invite("c2"), "--name", "c2")
+    client.start()
+    world.wait("both are listed", lambda: [row["state"] for row in world["c1"].ctl("nodes", "c2")] == ["online"] * 2)
+    server.drop_in("log_level: loud")
+    for option in "--nodes", "c2":
+        at_fault = [part["role"] for part in sections(world["c1"], option) if any(line["status"] == "fault" for line in part["checks"])]
+        assert at_fault == ["server"]
+
+
+def test_a_token_in_the_environment_is_no_fault(world):
+    token = "5f" * 32
+    world.host("c1", "203.0.113.11")
+    world.host("w1", "203.0.113.21")
+    world.machine("c1", "server").write_configuration('addr: "0.0.0.0:17000"', f"token: {token}")
+    world.machine("w1", "client").write_configuration('server_addr: "203.0.113.11:17000"')
+    world["w1"].launcher.append(f"GOTUNNEL_TOKEN={token}")
+    for name in "c1", "w1":
+        world[name].start()
+    world.wait_for_links("w1", 1)
+    assert doctor(world["c1"], "identity", "w1")[0].startswith("ok")
+
+
 def test_many_operators_can_ask_one_worker_at_once(world):
     set_up(world)
     # The diagnosis waits for its own dial, so that all the inquiries overlap.

@@ -60,7 +60,7 @@ def test_forwarded_links_are_no_redundancy_unless_the_operator_has_meant_it(worl
         assert row(world, "w1")["path"] == "linked to c1; forwarded to c2,c3"
         world.wait("every controller can alert", lambda: all(world[name].admin.counter(series) == 1 for name in INTERNAL))
         assert sum("depends on c1" in line for line in complaints(world)) == 1
-        world.set_settings("require_redundancy: false")
+        world.set_settings("redundancy: {workers: false}")
         world.wait("it is accepted", lambda: not risks(world, "w1"))
         assert complaints(world) == []
         world.set_settings("{}")

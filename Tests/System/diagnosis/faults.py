@@ -395,5 +395,5 @@ def device_deleted(site, chance):
     return change(site[chance.choice(NODES)], "ip link delete gotunnel0")
 
 
-LIMITS = {}
-"""The kinds for which a complaint is enough, each with the reason why no remedy can be printed."""
+LIMITS = {provider_closes_a_mapped_port: "no machine can see a hoster's firewall in front of a port that only visitors dial"}
+"""The kinds that the manual lists as limits. They count against the share, but fail no test."""

@@ -22,7 +22,7 @@
  * @typedef {CommonStatus & {kind: "server", role: string, leader: ?string, term: number, voters: string[], engine?: string,
  *   engine_warning?: string, etcd_endpoint?: string, waiting?: string, clients: number, peers: Peer[], services: Service[],
  *   workers: {online: number, offline: number}, servers?: string[], lost_votes?: string[], settings_problem?: string,
- *   redundancy_waived?: boolean,
+ *   accepts_two_voters?: boolean,
  *   policy_differences?: {server: string, keys: string[]}[], findings?: Finding[]}} ServerStatus
  * @typedef {CommonStatus & {kind: "client", links: Link[], forwards: Forward[], backup?: string,
  *   problems?: string[]}} ClientStatus

@@ -103,7 +103,7 @@ function quorumTile(status) {
   const detail = [`${alive.length} of ${voters.length} voters, ${needed} needed`];
   if (alive.length < needed) return tile("Quorum", "lost", detail, { tone: "bad" });
   if (!leader) return tile("Quorum", "electing", detail, { tone: "warn" });
-  const isAccepted = needed === voters.length && (needed === 1 || status.redundancy_waived);
+  const isAccepted = needed === voters.length && (needed === 1 || status.accepts_two_voters);
   if (alive.length === needed && !isAccepted) return tile("Quorum", "at risk", detail, { tone: "warn" });
   return tile("Quorum", "held", detail);
 }

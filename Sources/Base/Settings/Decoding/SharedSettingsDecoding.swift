@@ -34,7 +34,11 @@ extension SharedSettings {
         let decoder = ServerDecoder(section, context)
         self.services = section.section("services").map(decoder.services) ?? []
         self.clients = section.section("clients").map(decoder.policies)
-        self.requiresRedundancy = section.value("require_redundancy", .boolean)
+        if let redundancy = section.section("redundancy") {
+            self.redundancy = Redundancy(
+                workers: redundancy.value("workers", .boolean) ?? true, quorum: redundancy.value("quorum", .boolean) ?? true)
+            redundancy.finish()
+        }
         if let exposures = section.section("exposures") {
             self.ports = exposures.list("ports", .portRange)?.map(\.value)
             self.allowBind = exposures.list("allow_bind", .ipAddress)?.map(\.value)

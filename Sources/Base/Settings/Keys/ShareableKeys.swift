@@ -27,7 +27,7 @@ enum ShareableKeys {
         kubernetes.interfaces.pods kubernetes.interfaces.containers kubernetes.interfaces.lan kubernetes.interfaces.outside
         egress.socket egress.allow_uids egress.addr egress.client_names egress.direct
         server_addr server_addrs passive listen links server_name source_address interface addresses routes mirror_addresses
-        remote_doctor require_redundancy
+        remote_doctor redundancy.workers redundancy.quorum
         mirror_allow local_ports remote_port health_check_interval heartbeat_interval heartbeat_timeout
         forwards.listen forwards.service forwards.protocol
         exposures.bind exposures.allow_bind exposures.ports exposures.name exposures.target exposures.remote_port

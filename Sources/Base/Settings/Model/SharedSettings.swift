@@ -21,8 +21,14 @@ package struct SharedSettings: Sendable, Equatable {
     package var lanHosts: [LANHost]?
     /// `kubernetes.distribution`, which they reject too. Without it, the control plane's Nodes tell.
     package var distribution: Distribution?
-    /// `require_redundancy`, which versions before 0.8.0 reject. False accepts that a worker or the quorum depends on one controller.
-    package var requiresRedundancy: Bool?
+    /// `redundancy`, which versions before 0.8.0 reject.
+    package var redundancy: Redundancy?
+
+    /// What should outlast the loss of one controller. The two are apart, so that accepting two voters hides nothing about workers.
+    package struct Redundancy: Sendable, Equatable {
+        package var workers: Bool
+        package var quorum: Bool
+    }
 
     package init() {}
 

@@ -36,12 +36,12 @@ package actor InquiryDesk {
     ///   - configuration: the daemon's file.
     ///   - dial: tries a server's addresses.
     package init(
-        configuration: String, needs: FirewallNeeds, logger: Logger,
+        configuration: String, environment: ConfigEnvironment, needs: FirewallNeeds, logger: Logger,
         dial: @escaping @Sendable (String) async -> [InquiryAnswer.Dial] = { _ in [] }
     ) {
         self.needs = needs
         self.dial = dial
-        self.diagnosis = OwnDiagnosis(configuration: configuration)
+        self.diagnosis = OwnDiagnosis(configuration: configuration, environment: environment)
         self.logger = logger
     }
 

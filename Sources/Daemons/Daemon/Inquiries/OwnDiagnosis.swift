@@ -1,5 +1,6 @@
 import AdminModel
 import Foundation
+import Settings
 import Support
 
 /// Runs `gotunnelctl doctor` on a daemon's own configuration. A child has the daemon's user and sandbox, and cannot stall it.
@@ -13,6 +14,8 @@ struct OwnDiagnosis: Sendable {
     }
 
     let configuration: String
+    /// The variables with which the daemon was started. It has since hidden its token from its children.
+    let environment: ConfigEnvironment
 
     private static let timeout: Duration = .seconds(60)
     private static let statusesWorstLast: [String] = ["ok", "skipped", "warning", "fault"]
@@ -25,9 +28,10 @@ struct OwnDiagnosis: Sendable {
 
     func run() async -> InquiryAnswer {
         // The child must not act as the service.
-        let environment: [String: String] = ProcessInfo.processInfo.environment.filter { name, _ in
+        var environment: [String: String] = ProcessInfo.processInfo.environment.filter { name, _ in
             !["NOTIFY_", "WATCHDOG_", "LISTEN_"].contains(where: name.hasPrefix)
         }
+        environment[SecretSource.variable] = self.environment.environment[SecretSource.variable]
         let command: [String] = [
             Self.program, "doctor", "--json", "--for-server", "--timeout=3", "--config=\(self.configuration)",
         ]

@@ -11,7 +11,9 @@ extension GotunnelClient {
     /// Only a server's session brings an INQUIRY here. A direct link from another worker does not.
     func answerInquiries(on worker: ClientLoop) {
         let needs: FirewallNeeds = self.settings.withLock { FirewallNeeds($0) }
-        let desk = InquiryDesk(configuration: self.configuration, needs: needs, logger: self.log) { [weak self] server in
+        let desk = InquiryDesk(
+            configuration: self.configuration, environment: self.configEnvironment, needs: needs, logger: self.log
+        ) { [weak self] server in
             await self?.tryAddresses(of: server) ?? []
         }
         let eventLoop: any EventLoop = self.eventLoop

@@ -15,6 +15,12 @@ struct RedundancyWatch {
         /// `client.links`.
         var wanted: Int
         var isWaived = false
+
+        /// Nil unless all controllers have the same one.
+        var sharedAddress: String? {
+            let addresses = Set<String?>(self.announced.values)
+            return addresses.count == 1 ? addresses.first ?? nil : nil
+        }
     }
 
     /// Longer than a controller's restart, and than a few dials through a balancer.
@@ -30,8 +36,10 @@ struct RedundancyWatch {
         if direct.count > 1 { return RedundancyStatus(.redundant, controllers: direct) }
         guard links.announced.count > 1, links.wanted > 1 else { return RedundancyStatus(.unchecked, controllers: direct) }
         self.dependentSince = since
-        return RedundancyStatus(
+        var status = RedundancyStatus(
             now - since < Self.gracePeriod ? .pending : .dependent, controllers: direct, reason: Self.reason(links))
+        status.sharedAddress = links.sharedAddress == nil ? nil : true
+        return status
     }
 
     /// With long names, the addresses make room for the remedy.
@@ -40,14 +48,14 @@ struct RedundancyWatch {
         let others: [(name: String, address: String?)] = links.announced.filter { $0.key != sole }.map { ($0, $1) }
             .sorted { $0.name < $1.name }
         let names: String = PrintableText.list(others.map(\.name), limit: 2)
-        let waiver = "if that is meant, set require_redundancy: false in the cluster settings"
+        let waiver = "if that is meant, set redundancy: {workers: false} in the cluster settings"
         let addresses: [String] = others.compactMap(\.address).withoutDuplicates()
         let detailed: String =
             if addresses.isEmpty {
                 "depends on \(sole), and is not dialled by \(names); \(waiver)"
-            } else if let own = links.announced[sole] ?? nil, addresses == [own] {
+            } else if let own = links.sharedAddress {
                 "depends on \(sole), which alone answers at \(own); if that is meant, or the address fails over, set "
-                    + "require_redundancy: false in the cluster settings"
+                    + "redundancy: {workers: false} in the cluster settings"
             } else {
                 "depends on \(sole), and does not reach \(names) at \(PrintableText.list(addresses, limit: 2)); open that port, or "
                     + waiver

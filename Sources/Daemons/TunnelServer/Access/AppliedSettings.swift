@@ -13,7 +13,8 @@ struct AppliedSettings: Sendable {
     /// Why those of `revision` cannot be used, as when a newer version has written them.
     private(set) var problem: String?
 
-    var waivesRedundancy: Bool { !(self.settings.requiresRedundancy ?? true) }
+    var acceptsDependentWorkers: Bool { !(self.settings.redundancy?.workers ?? true) }
+    var acceptsTwoVoters: Bool { !(self.settings.redundancy?.quorum ?? true) }
 
     func updated(from records: Records) -> AppliedSettings {
         var next = self

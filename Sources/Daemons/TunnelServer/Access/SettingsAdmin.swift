@@ -59,9 +59,9 @@ struct SettingsAdmin: AdminClusterSettings {
             let key: String = settings.lanHosts != nil ? "lan_hosts" : "distribution"
             throw AdminError(409, "\(old) runs a version before 0.6.0, which cannot read the key \(key): upgrade it first")
         }
-        if settings.requiresRedundancy != nil, let old = self.directory.server(before: .v080) {
+        if settings.redundancy != nil, let old = self.directory.server(before: .v080) {
             throw AdminError(
-                409, "\(old) runs a version before 0.8.0, which cannot read the key require_redundancy: upgrade it first")
+                409, "\(old) runs a version before 0.8.0, which cannot read the key redundancy: upgrade it first")
         }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records

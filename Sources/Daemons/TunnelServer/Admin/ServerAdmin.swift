@@ -61,7 +61,7 @@ struct ServerAdmin: AdminSource {
         status.recentElections = elections == 0 ? nil : elections
         status.findings = DaemonReport(findings: self.server.fleet.reporter.machineFindings).findings.rows
         status.split = self.shared.split.current.status
-        status.redundancyWaived = settings.waivesRedundancy ? true : nil
+        status.acceptsTwoVoters = settings.acceptsTwoVoters ? true : nil
         status.config = URL(filePath: self.server.reloader.path).absoluteURL.path
         status.removed = view.suspension == .removed ? true : nil
         return status

@@ -142,16 +142,16 @@ final class ClusterDirectory: Sendable {
         case v050 = 5
         case v060 = 6
         case v080 = 8
+
+        /// - Parameter software: as in a HELLO, such as `gotunnel/0.7.0`.
+        func isLater(than software: String) -> Bool {
+            software.firstMatch(of: /\/0\.(\d+)\./).flatMap { Int($0.1) }.map { $0 < self.rawValue } ?? false
+        }
     }
 
     /// Any peer that runs an earlier version.
     func server(before release: Release) -> ServerName? {
-        self.otherServers.first { server in
-            guard let match = server.record?.software.firstMatch(of: /\/0\.(\d+)\./), let minor = Int(match.1) else {
-                return false
-            }
-            return minor < release.rawValue
-        }?.member.name
+        self.otherServers.first { release.isLater(than: $0.record?.software ?? "") }?.member.name
     }
 
     // MARK: Ports

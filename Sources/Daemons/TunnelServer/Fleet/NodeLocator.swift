@@ -1,4 +1,5 @@
 import Addresses
+import AdminModel
 import Kubernetes
 import TunnelWire
 
@@ -22,6 +23,12 @@ struct NodeLocator {
     let directory: ClusterDirectory
     let routing: RoutingTable
     let store: RecordStore
+
+    /// A machine with both daemons has one name for them, which by itself means the worker.
+    func locate(_ text: String, as role: NodeRow.Role?) -> Machine? {
+        (role == .controller ? self.server(named: text, in: self.routing.nodes?.current ?? NodeTable()) : nil)
+            ?? self.locate(text)
+    }
 
     func locate(_ text: String) -> Machine? {
         let table: NodeTable = self.routing.nodes?.current ?? NodeTable()
@@ -58,6 +65,10 @@ struct NodeLocator {
         {
             return Machine(name: name, kind: .worker, address: table.workers[name]?.ip)
         }
+        return self.server(named: name, in: table)
+    }
+
+    private func server(named name: String, in table: NodeTable) -> Machine? {
         guard name == self.directory.name || self.directory.otherServers.contains(where: { $0.member.name == name }) else {
             return nil
         }

@@ -44,7 +44,7 @@ struct QuorumWatch {
         let missing: [ServerName] = voters.all.filter { !voters.able.contains($0) }
         guard missing.isEmpty else { return "\(dependence), while \(Self.list(missing)) cannot vote; run gotunnelctl doctor" }
         return voters.isWaived
-            ? nil : "\(dependence); add a third controller, or set require_redundancy: false in the cluster settings"
+            ? nil : "\(dependence); add a third controller, or set redundancy: {quorum: false} in the cluster settings"
     }
 
     private static func list(_ names: [ServerName]) -> String { PrintableText.list(names, limit: 3) }

@@ -33,7 +33,7 @@ struct ServerReporter: Sendable {
 
     func voters() async -> QuorumWatch.Voters? {
         QuorumWatch.Voters(
-            await self.cluster.view(), own: self.directory.name, isWaived: self.clusterSettings.current.waivesRedundancy)
+            await self.cluster.view(), own: self.directory.name, isWaived: self.clusterSettings.current.acceptsTwoVoters)
     }
 
     func report() async -> DaemonReport {

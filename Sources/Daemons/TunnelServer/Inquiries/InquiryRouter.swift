@@ -12,11 +12,12 @@ final class InquiryRouter: Sendable {
     private let desk: InquiryDesk
 
     /// - Parameter sessions: one table for each event loop.
-    init(_ shared: SharedState, sessions: [NIOLoopBound<SessionTable>], configuration: String) {
+    init(_ shared: SharedState, sessions: [NIOLoopBound<SessionTable>], configuration: String, environment: ConfigEnvironment) {
         self.shared = shared
         self.sessions = sessions
         self.desk = InquiryDesk(
-            configuration: configuration, needs: FirewallNeeds(shared.settings.current), logger: shared.logger)
+            configuration: configuration, environment: environment, needs: FirewallNeeds(shared.settings.current),
+            logger: shared.logger)
     }
 
     func ask(_ request: InquiryRequest) async throws(AdminError) -> InquiryAnswer {
@@ -24,10 +25,11 @@ final class InquiryRouter: Sendable {
             throw AdminError(400, "an inquiry has at most \(Inquiry.probeLimit) probes, each with an IP address")
         }
         let locator = NodeLocator(directory: self.shared.directory, routing: self.shared.routing, store: self.shared.enrolment)
-        guard let machine = locator.locate(request.machine) else {
+        guard let machine = locator.locate(request.machine, as: request.role) else {
             throw .notFound("no controller or worker has the name or address \(request.machine); see gotunnelctl nodes")
         }
-        let named = InquiryRequest(machine: machine.name, inquiry: request.inquiry)
+        let named = InquiryRequest(
+            machine: machine.name, role: machine.kind == .server ? .controller : .worker, inquiry: request.inquiry)
         switch machine.kind {
         case .host: return InquiryAnswer(refusal: "it runs no gotunnel")
         case .server where machine.name == self.shared.name:
@@ -50,7 +52,7 @@ final class InquiryRouter: Sendable {
         else {
             throw RequestRefusal("this version does not know that inquiry")
         }
-        if asked.machine == self.shared.name {
+        if asked.machine == self.shared.name, asked.role != .worker {
             return LinkResponse(body: await self.desk.answer(asked.inquiry, from: peer.hello.name).body)
         }
         return LinkResponse(body: (await self.askOwnClient(asked) ?? InquiryAnswer(refusal: "it is not linked")).body)

@@ -105,7 +105,8 @@ package final class GotunnelServer: Service {
             directory: shared.directory, logger: shared.logger, loops: loops, control: engine.eventLoop)
         self.enrolment = EnrolmentService(
             shared, configEnvironment, access: self.access, turns: turns, key: key, voter: plan.configuration.voter,
-            inquiries: InquiryRouter(shared, sessions: await loops.bound { $0.sessions }, configuration: path))
+            inquiries: InquiryRouter(
+                shared, sessions: await loops.bound { $0.sessions }, configuration: path, environment: configEnvironment))
         let links = LinkServer(
             party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
             loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },

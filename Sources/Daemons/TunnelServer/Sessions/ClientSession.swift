@@ -358,7 +358,9 @@ final class ClientSession: SessionDelegate {
 
     private func received(_ frame: WorkerReport) {
         self.report = frame.report.shifted(from: frame.time, to: Timestamp.now().milliseconds)
-        self.clock = RemoteClock(time: frame.time, readAt: BootClock.now)
+        // An older client does not say when its clock is set, as by NTP just after a boot.
+        let tellsClock: Bool = !ClusterDirectory.Release.v080.isLater(than: self.software)
+        self.clock = tellsClock ? RemoteClock(time: frame.time, readAt: BootClock.now) : nil
         self.direct = self.direct + WorkerHistory.Traffic(received: frame.directSent, sent: frame.directReceived)
         self.onChange(self)
     }

@@ -78,7 +78,7 @@ final class ServerList: Sendable {
     /// Returns whether the list has changed.
     /// - Parameter onLAN: of the servers that are up. One that is down keeps the address that it had.
     func replace(with servers: [PeerServer], onLAN: [ServerName: PeerAddress] = [:], isComplete: Bool) -> Bool {
-        let isWaived: Bool = self.clusterSettings.current.waivesRedundancy
+        let isWaived: Bool = self.clusterSettings.current.acceptsDependentWorkers
         return self.announced.withLock { announced in
             let next = Peers(
                 version: announced.peers.version + 1, servers: servers, isComplete: isComplete, waivesRedundancy: isWaived)

@@ -100,7 +100,7 @@ extension ExposureRequest {
         return "It listens on \(places.joined(separator: " and "))."
             + (isLocal
                 ? " To open it to other machines, see bind and allow_from in /usr/share/doc/gotunnel/docs/ports.md."
-                : " gotunnel opens no firewall for it; gotunnelctl doctor --nodes on a controller says if one is in the way.")
+                : " gotunnel opens no firewall for it; sudo gotunnelctl doctor on each controller checks its rules.")
     }
 }
 

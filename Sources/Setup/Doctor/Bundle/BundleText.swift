@@ -72,9 +72,10 @@ extension DoctorReport {
                     let advice =
                         "its daemon will not start again until gotunnelctl config check passes on \(section.name ?? "that machine")"
                     let message: String = text.shareable(finding.message)
+                    let remedy: String? = finding.remedy.map(text.shareable)
                     var shared = Finding(
                         finding.check, finding.status, about: finding.subject.map(text.shareable), message,
-                        remedy: isFatal ? advice : finding.remedy.map(text.shareable))
+                        remedy: isFatal ? (remedy.map { "\($0); " } ?? "") + advice : remedy)
                     shared.cause = finding.cause.map(text.shareable)
                     return shared
                 }

@@ -8,6 +8,13 @@ enum DaemonDiagnosis {
     /// A fault, because a run that has checked nothing must not look like a success.
     static let lackOfPrivilege = Finding(.daemon, .fault, "this user may not examine it", remedy: "run sudo gotunnelctl doctor")
 
+    /// The same lack, where the user is the daemon's own.
+    static func unreadable(_ path: String) -> Finding {
+        Finding(
+            .configuration, .fault, about: path, "the daemon's user may not read it",
+            remedy: "give it back its mode and owner, as with chmod 644")
+    }
+
     static func configuration(problems: [String], notices: [String], isDecoded: Bool, isRoot: Bool) -> [Finding] {
         let errors = problems.map { problem in
             guard !isRoot, problem.lowercased().contains("permission denied") else {

@@ -1,5 +1,6 @@
 import Provisioning
 import Settings
+import Support
 
 /// The check `firewall`.
 struct FirewallDiagnosis {
@@ -12,9 +13,11 @@ struct FirewallDiagnosis {
     private static let portsShown: Int = 5
 
     var findings: [Finding] {
-        guard self.neighbours.isReadable else {
+        guard self.neighbours.unreadable.isEmpty else {
+            let traffic: String = PrintableText.list(self.neighbours.unreadable.map(\.traffic), limit: Self.portsShown)
             let remedy = "run sudo gotunnelctl doctor there"
-            return [Finding(.firewall, .skipped, "only root can read this machine's rules", remedy: remedy)] + self.routingRules
+            return [Finding(.firewall, .skipped, "only root can read whether it accepts \(traffic)", remedy: remedy)]
+                + self.routingRules
         }
         return self.neighbours.firewalls.map(self.finding) + self.blocks + self.closedPorts + self.routingRules
     }
@@ -33,7 +36,7 @@ struct FirewallDiagnosis {
         let blocks: [PlainFirewall.Block] = self.neighbours.blocks
         guard !blocks.isEmpty else { return [] }
         let cutsPodsOff: Bool = self.hasUntriedPods && blocks.contains { if case .intercepted = $0.rule { true } else { false } }
-        return [Finding(.firewall, cutsPodsOff ? .fault : .warning, "the firewall's \(blocks.message)", remedy: blocks.remedy)]
+        return [Finding(.firewall, cutsPodsOff ? .fault : .warning, Self.message(about: blocks), remedy: blocks.remedy)]
     }
 
     private var closedPorts: [Finding] {
@@ -43,9 +46,13 @@ struct FirewallDiagnosis {
         let rest: String = all.count > shown.count ? ", and \(all.count - shown.count) more" : ""
         return [
             Finding(
-                .firewall, .warning, about: "mapped ports", "the firewall's \(shown.message)\(rest)",
+                .firewall, .warning, about: "mapped ports", Self.message(about: shown) + rest,
                 remedy: "\(shown.remedy); if only some sources are to connect, list them in the exposure's allow_from")
         ]
+    }
+
+    private static func message(about blocks: [PlainFirewall.Block]) -> String {
+        (blocks.allSatisfy(\.isManaged) ? "" : "the firewall's ") + blocks.message
     }
 
     private var routingRules: [Finding] {

@@ -11,7 +11,7 @@ struct FleetSummary {
     let culprits: [TraceVerdict.Culprit]
     let machines: [NodeRow]
     /// A machine is missing if time ran out before its turn.
-    var answers: [String: InquiryAnswer] = [:]
+    var answers: [DaemonID: InquiryAnswer] = [:]
 
     private static let namesShown: Int = 10
 
@@ -29,33 +29,33 @@ struct FleetSummary {
     }
 
     /// The likeliest to have a fault come first, in case time runs out.
-    var toAsk: [String] {
+    var toAsk: [DaemonID] {
         let suspects: Set<String> = self.suspects
         let online: [NodeRow] = self.others.filter { $0.state == .online }
         func rank(_ row: NodeRow) -> Int {
             suspects.contains(row.name) ? 0 : row.role == .controller ? 1 : row.findings.isEmpty ? 3 : 2
         }
-        return (0...3).flatMap { wanted in online.filter { rank($0) == wanted } }.map(\.name).withoutDuplicates()
+        return (0...3).flatMap { wanted in online.filter { rank($0) == wanted } }.map(\.id)
     }
 
     /// This controller's section comes first.
     var sections: [DoctorReport.Section] {
         let suspects: Set<String> = self.suspects
-        var diagnoses: [String: [Finding]] = [:]
-        for (name, answer) in self.answers where answer.checks != nil {
-            diagnoses[name] = RemoteDiagnosis.findings(in: answer, of: name, unasked: .skipped)
+        var diagnoses: [DaemonID: [Finding]] = [:]
+        for (daemon, answer) in self.answers where answer.checks != nil {
+            diagnoses[daemon] = RemoteDiagnosis.findings(in: answer, of: daemon.name, unasked: .skipped)
         }
         var own: DoctorReport.Section = self.own
         own.checks.removeAll { finding in
-            guard let risk = finding.risk, let diagnosis = finding.owner.flatMap({ diagnoses[$0] }) else { return false }
+            let daemon = DaemonID(name: finding.owner ?? "", role: finding.check == .peers ? .controller : .worker)
+            guard let risk = finding.risk, let diagnosis = diagnoses[daemon] else { return false }
             return diagnosis.contains { $0.isProblem && $0.check == risk.check }
         }
         own.checks += self.coverage(diagnoses)
-        own.leftOut = self.others.filter { diagnoses[$0.name] == nil }.map(\.name)
-        var seen: Set<String> = []
+        own.leftOut = self.others.filter { diagnoses[$0.id] == nil }.map(\.name)
         return [own]
             + self.others.compactMap { row in
-                guard let diagnosis = diagnoses[row.name], seen.insert(row.name).inserted else { return nil }
+                guard let diagnosis = diagnoses[row.id] else { return nil }
                 let news: [Finding] = self.news(in: diagnosis, of: row)
                 guard !news.isEmpty || suspects.contains(row.name) else { return nil }
                 return RemoteDiagnosis.section(
@@ -77,25 +77,31 @@ struct FleetSummary {
         return diagnosis.filter { finding in
             guard finding.isProblem, !causes.contains(finding.cause), !finding.repeats(about) else { return false }
             guard row.role == .controller else { return true }
-            let isKnown: Bool = self.own.checks.contains {
-                ($0.check, $0.subject, $0.message) == (finding.check, finding.subject, finding.message)
-            }
-            return finding.check != .peers && !(isKnown && finding.check.isAboutCluster)
+            return finding.check != .peers && !(finding.check.isAboutCluster && self.hasProblem(like: finding))
+        }
+    }
+
+    /// A trace from here has followed the packet to its end, where another controller's has seen it only leave.
+    private func hasProblem(like finding: Finding) -> Bool {
+        self.own.checks.contains { own in
+            guard own.isProblem, own.check == finding.check else { return false }
+            let isAboutSameNode: Bool = own.machine.map { finding.subject == NodeHealthDiagnosis.subject(ofNode: $0) } ?? false
+            return isAboutSameNode || (own.subject, own.message) == (finding.subject, finding.message)
         }
     }
 
     /// Who was asked, who was left out and why, and what those who were asked could not check.
-    private func coverage(_ diagnoses: [String: [Finding]]) -> [Finding] {
+    private func coverage(_ diagnoses: [DaemonID: [Finding]]) -> [Finding] {
         let others: [NodeRow] = self.others
         guard !others.isEmpty else { return [] }
-        let leftOut: [String: [NodeRow]] = Dictionary(grouping: others.filter { diagnoses[$0.name] == nil }, by: self.absence)
+        let leftOut: [String: [NodeRow]] = Dictionary(grouping: others.filter { diagnoses[$0.id] == nil }, by: self.absence)
         let absences: [Finding] = leftOut.sorted { $0.key < $1.key }.map { reason, rows in
             Finding(.daemon, .skipped, about: PrintableText.list(rows.map(\.name), limit: Self.namesShown), "left out: \(reason)")
         }
         var unchecked: [String: (finding: Finding, machines: [String])] = [:]
-        for (name, diagnosis) in diagnoses.sorted(by: { $0.key < $1.key }) {
+        for (daemon, diagnosis) in diagnoses.sorted(by: { $0.key.name < $1.key.name }) {
             for finding in diagnosis where finding.status == .skipped {
-                unchecked["\(finding.check) \(finding.message)", default: (finding, [])].machines.append(name)
+                unchecked["\(finding.check) \(finding.message)", default: (finding, [])].machines.append(daemon.name)
             }
         }
         let skipped: [Finding] = unchecked.sorted { $0.key < $1.key }.map { _, entry in
@@ -110,7 +116,7 @@ struct FleetSummary {
     private func absence(of row: NodeRow) -> String {
         if row.role == .other { return "it runs no gotunnel" }
         guard row.state == .online else { return "it is \(row.state.rawValue)" }
-        guard let answer = self.answers[row.name] else { return "time ran out; raise --timeout, or run gotunnelctl doctor NAME" }
+        guard let answer = self.answers[row.id] else { return "time ran out; raise --timeout, or run gotunnelctl doctor NAME" }
         return answer.refusal ?? "its answer is empty"
     }
 }

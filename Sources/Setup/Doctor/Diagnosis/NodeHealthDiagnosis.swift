@@ -41,8 +41,10 @@ enum NodeHealthDiagnosis {
         return [Finding(.workloads, .skipped, "a pod across the tunnel was not tried: no Service has one on a Node that answers")]
     }
 
+    static func subject(ofNode name: String) -> String { "Node \(name)" }
+
     private static func row(_ health: NodeHealth) -> Finding {
-        let subject = "Node \(health.node.name)"
+        let subject: String = Self.subject(ofNode: health.node.name)
         let problems =
             Self.pathProblem(of: health).map { [$0] }
             ?? [Self.kubeletProblem(of: health), Self.podProblem(of: health), Self.ipv6Problem(of: health)].compactMap(\.self)

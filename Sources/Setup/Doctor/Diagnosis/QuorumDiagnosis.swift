@@ -82,10 +82,10 @@ enum QuorumDiagnosis {
         if let risk = status.findings?.first(where: { $0.risk == .quorum }), total != 2 {
             return Finding(.quorum, .warning, "\(leader) leads, but the quorum \(risk.message)")
         }
-        guard total != 2 || status.redundancyWaived ?? false else {
+        guard total != 2 || status.acceptsTwoVoters ?? false else {
             return Finding(
                 .quorum, .warning, "\(leader) leads, but 2 voters tolerate no failure",
-                remedy: "add a third server, or set require_redundancy: false in the cluster settings")
+                remedy: "add a third server, or set redundancy: {quorum: false} in the cluster settings")
         }
         return Finding(.quorum, .ok, "\(leader) leads, \(tally)")
     }

@@ -15,6 +15,8 @@ struct ServerDiagnosis {
     var listener: HostPort?
     /// A client's, if it runs.
     var redundancy: RedundancyStatus?
+    /// A controller has asked for this diagnosis, and knows by itself which controllers are down.
+    var isForController: Bool = false
     /// Seconds. Invitations last an hour, and certificates and Kubernetes tokens are valid from about when they are issued.
     private static let clockTolerance = (warning: 2.0, fault: 60.0)
 
@@ -50,7 +52,8 @@ struct ServerDiagnosis {
         let direct: String = redundancy.controllers.joined(separator: ", ")
         return switch redundancy.state {
         case .redundant: [Finding(.port, .ok, about: "redundancy", "reaches \(direct) without another controller's help")]
-        case .dependent: [Finding(.port, .warning, about: "redundancy", redundancy.reason ?? "")]
+        case .dependent:
+            [Finding(.port, redundancy.sharedAddress == nil ? .fault : .warning, about: "redundancy", redundancy.reason ?? "")]
         case .pending: [Finding(.port, .skipped, about: "redundancy", "it is still dialling a second controller")]
         case .waived, .unchecked: []
         }
@@ -86,6 +89,10 @@ struct ServerDiagnosis {
         }
         if self.redundancy?.state == .waived {
             return Finding(.port, .skipped, about: "\(address)", "no answer, but the cluster settings require no redundancy")
+        }
+        // Such as a witness, which no worker needs to reach.
+        if self.isForController, self.redundancy?.state == .redundant, server.target.kind == .optional {
+            return Finding(.port, .skipped, about: "\(address)", "no answer at \(address), but it reaches two other controllers")
         }
         guard server.target.kind == .unlisted else { return nil }
         return Finding(.port, .skipped, about: "\(address)", "no answer, but the cluster does not list this address")
@@ -257,7 +264,7 @@ struct ServerDiagnosis {
         guard skew >= Self.clockTolerance.warning else { return subject.finding(.clock, .ok, "agrees with this machine's") }
         return subject.finding(
             .clock, skew >= Self.clockTolerance.fault ? .fault : .warning,
-            "\(HumanText.duration(skew)) \(offset.lowerBound > 0 ? "ahead of" : "behind") this machine's",
+            "its clock is \(HumanText.duration(skew)) \(offset.lowerBound > 0 ? "ahead of" : "behind") this machine's",
             remedy: "enable NTP on both (timedatectl set-ntp true)")
     }
 

@@ -1,5 +1,6 @@
 import Addresses
 import Provisioning
+import Settings
 
 /// What a pod on this Node can reach.
 struct WorkloadFacts: Sendable {
@@ -38,8 +39,8 @@ struct NeighbourFacts: Sendable {
     var blocks: [PlainFirewall.Block] = []
     /// What blocks a controller's mapped ports.
     var closedPorts: [PlainFirewall.Block] = []
-    /// False if this user may not read the kernel's rules.
-    var isReadable: Bool = true
+    /// The traffic that could not be judged, because this user may not read the kernel's rules.
+    var unreadable: [FirewallRule] = []
     /// Other programs' routing rules that collide with gotunnel's.
     var conflictingRules: [String] = []
     var isForwarding = true

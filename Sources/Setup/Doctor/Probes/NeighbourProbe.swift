@@ -32,7 +32,7 @@ struct NeighbourProbe {
             facts.blocks.removeAll { $0.isManaged && (!isPrepared || !$0.rule.isPort) }
             facts.closedPorts = PlainFirewall.blocks(of: self.mappedPorts, uplink: uplink, in: listing)
         } else {
-            facts.isReadable = self.needs == FirewallNeeds() && self.mappedPorts.isEmpty
+            facts.unreadable = self.needs.rules + self.mappedPorts.map { .port($0.number, $0.transport) }
         }
         guard let intercept, intercept.isEnabled || self.needs.nodeNetwork != nil else { return facts }
         // What this user cannot read gives no finding.
@@ -48,11 +48,14 @@ struct NeighbourProbe {
     /// Root also compares the saved rules, which count after a reboot.
     private func managers(_ listing: FirewallListing) async -> [NeighbourFacts.Firewall] {
         var found: [NeighbourFacts.Firewall] = []
+        let namesPorts: Bool = self.needs.ports.allSatisfy { PlainFirewall.names(port: $0, in: listing) }
         for firewall in HostFirewalls.all(for: self.role) where self.needs != FirewallNeeds() {
             guard self.isRoot ? await firewall.isActive() : firewall.isActive(in: listing) else { continue }
             // A firewall that cannot be asked is reported as not prepared.
             var isPrepared: Bool =
-                self.isRoot ? (try? await firewall.accepts(self.wider)) ?? false : firewall.hasRules(for: self.needs, in: listing)
+                self.isRoot
+                ? (try? await firewall.accepts(self.wider)) ?? false
+                : firewall.hasRules(for: self.needs, in: listing) && namesPorts
             if self.isRoot, !isPrepared, self.needs != self.wider {
                 isPrepared = (try? await firewall.accepts(self.needs)) ?? false
             }

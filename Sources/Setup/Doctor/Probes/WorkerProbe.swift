@@ -18,6 +18,14 @@ struct WorkerProbe {
         async let kubelet = probe.handshake(with: self.settings.kubelet)
         var facts = await WorkerFacts(
             interception: self.interception(probe), kubelet: self.settings.kubelet, kubeletOutcome: kubelet)
+        // With the node network, a kubelet may listen at the node address alone.
+        if case .unreachable = facts.kubeletOutcome, let address = self.daemon.client?.nodeAddress,
+            let target = HostPort("\(address):\(self.settings.kubelet.port)"),
+            case .connected(let names) = await probe.handshake(with: target)
+        {
+            facts.kubelet = target
+            facts.kubeletOutcome = .connected(names: names)
+        }
         facts.isNode = self.daemon.hasPodInterfaces
         facts.kernelLacks = self.daemon.client?.kernelLacks ?? []
         if case .routes(let routes) = facts.interception {

@@ -2,6 +2,16 @@ import AdminClient
 import AdminModel
 import Support
 
+/// A machine that runs both daemons has one name for them.
+struct DaemonID: Hashable, Sendable {
+    let name: String
+    let role: NodeRow.Role
+}
+
+extension NodeRow {
+    var id: DaemonID { DaemonID(name: self.name, role: self.role) }
+}
+
 /// The machines of the cluster, which a controller's `doctor` asks through its server.
 struct Fleet: Sendable {
     let admin: AdminClient
@@ -27,15 +37,17 @@ struct Fleet: Sendable {
 
     func daemon(at nameOrAddress: String) -> String? { self.machine(at: nameOrAddress)?.name }
 
-    func ask(_ machine: String, _ inquiry: Inquiry) async -> InquiryAnswer {
-        do { return try await self.admin.inquire(inquiry, of: machine) } catch { return InquiryAnswer(refusal: "\(error)") }
+    func ask(_ machine: String, as role: NodeRow.Role? = nil, _ inquiry: Inquiry) async -> InquiryAnswer {
+        do { return try await self.admin.inquire(inquiry, of: machine, as: role) } catch {
+            return InquiryAnswer(refusal: "\(error)")
+        }
     }
 
     /// Asks many machines for their own diagnosis. Those whose turn has not come within the limit are missing from the result.
-    func diagnoses(of machines: [String], within limit: Duration) async -> [String: InquiryAnswer] {
+    func diagnoses(of daemons: [DaemonID], within limit: Duration) async -> [DaemonID: InquiryAnswer] {
         let deadline: ContinuousClock.Instant = .now + limit
-        let answers: [(String, InquiryAnswer)?] = await machines.concurrentMap(width: Self.concurrentDiagnoses) { machine in
-            .now < deadline ? (machine, await self.ask(machine, Inquiry(.diagnose))) : nil
+        let answers: [(DaemonID, InquiryAnswer)?] = await daemons.concurrentMap(width: Self.concurrentDiagnoses) { daemon in
+            .now < deadline ? (daemon, await self.ask(daemon.name, as: daemon.role, Inquiry(.diagnose))) : nil
         }
         return Dictionary(answers.compactMap(\.self)) { first, _ in first }
     }

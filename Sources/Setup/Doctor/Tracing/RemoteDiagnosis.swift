@@ -11,19 +11,27 @@ package enum RemoteDiagnosis {
         on machine: String, through admin: AdminClient, under configuration: ConfigurationCheck, timeout: Duration
     ) async throws -> DoctorReport {
         let fleet: Fleet = try await Fleet(admin)
-        // The server also knows a machine by its Node's name, and says so if it does not know it at all.
-        let row: NodeRow? = fleet.machine(at: machine.lowercased())
-        let answer: InquiryAnswer = try await admin.inquire(Inquiry(.diagnose), of: row?.name ?? machine)
-        var findings: [Finding] = Self.findings(in: answer, of: row?.name ?? machine, unasked: .fault)
-        if let row, answer.checks == nil, let worker = try await Self.offlineWorker(row, admin) {
-            findings = Self.findings(ofOffline: worker, now: .now())
-        } else if let row, row.role == .worker {
-            // Its daemon cannot enter a pod, but this controller can call one.
-            let seen: [Finding] = await Examination.findings(aboutNode: row, of: fleet, under: configuration, timeout: timeout)
-                .result
-            findings = findings.filter { !$0.repeats(seen) } + seen
+        guard let name = fleet.daemon(at: machine.lowercased()) else {
+            // The server also knows a machine by its Node's name, and says so if it does not know it at all.
+            let answer: InquiryAnswer = try await admin.inquire(Inquiry(.diagnose), of: machine)
+            return DoctorReport([Self.section(of: nil, named: machine, Self.findings(in: answer, of: machine, unasked: .fault))])
         }
-        return DoctorReport([Self.section(of: row, named: machine, findings)])
+        var sections: [DoctorReport.Section] = []
+        for row in fleet.machines where row.name == name && row.role != .other {
+            let answer: InquiryAnswer = try await admin.inquire(Inquiry(.diagnose), of: name, as: row.role)
+            var findings: [Finding] = Self.findings(in: answer, of: name, unasked: .fault)
+            if answer.checks == nil, let worker = try await Self.offlineWorker(row, admin) {
+                findings = Self.findings(ofOffline: worker, now: .now())
+            } else if row.role == .worker {
+                // Its daemon cannot enter a pod, but this controller can call one.
+                let seen: [Finding] = await Examination.findings(
+                    aboutNode: row, of: fleet, under: configuration, timeout: timeout
+                ).result
+                findings = findings.filter { !$0.repeats(seen) } + seen
+            }
+            sections.append(Self.section(of: row, named: name, findings))
+        }
+        return DoctorReport(sections)
     }
 
     static func section(of row: NodeRow?, named name: String, _ findings: [Finding]) -> DoctorReport.Section {

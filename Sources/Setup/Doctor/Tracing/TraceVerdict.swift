@@ -14,8 +14,9 @@ struct TraceVerdict: Equatable, Sendable {
         var sender: String?
         var receiver: String?
         var outcome: Probe.Outcome
-        /// The probe is for a pod, and a worker is at one end. Only the CNI's overlay can carry that through the tunnel.
-        var needsOverlay: Bool = false
+        var isForPod: Bool = false
+        /// A worker is at one end. Only the CNI's overlay can carry a pod's packet through the tunnel.
+        var crossesTunnel: Bool = false
 
         fileprivate func end(of leg: TraceReport.Leg, on machine: String?) -> TraceReport.End? {
             self.reports.first { $0.machine == machine }?.report[leg]
@@ -111,17 +112,18 @@ struct TraceVerdict: Equatable, Sendable {
     private init(left end: TraceReport.End, _ machine: String, by output: String, for next: String?, _ evidence: Evidence) {
         let departure = "\(Self.subject(end)) left \(machine) by \(output)"
         let isTunnel: Bool = output == NodeNetworkSettings.interface
+        let missesOverlay: Bool = evidence.isForPod && !end.isWrapped && !isTunnel && !KnownInterface.leadsToPods(output)
+        let reroute =
+            "find that route with ip route get there; delete it, or exempt the pods' range in the program that owns \(output)"
+        // Between Nodes of one network, some CNIs send without an overlay.
+        let doubt: String? = missesOverlay ? "if the CNI has an overlay, a route on \(machine) diverts it: \(reroute)" : nil
         guard let next else {
-            let remedy: String? = isTunnel ? "gotunnelctl doctor on a controller traces it further" : nil
+            let remedy: String? = isTunnel ? "gotunnelctl doctor on a controller traces it further" : doubt
             self.init("\(departure), and nothing came back", remedy: remedy)
             return
         }
-        if evidence.needsOverlay, !end.isWrapped, !isTunnel, !KnownInterface.leadsToPods(output) {
-            self.init(
-                "\(departure), and not by the CNI's overlay, so a route on \(machine) diverts it",
-                remedy:
-                    "find that route with ip route get there; delete it, or exempt the pods' range in the program that owns \(output)"
-            )
+        if missesOverlay, evidence.crossesTunnel {
+            self.init("\(departure), and not by the CNI's overlay, so a route on \(machine) diverts it", remedy: reroute)
         } else if let refusal = evidence.refusals[next] {
             self.init("\(departure), and \(next) could not trace it: \(refusal)", remedy: "run gotunnelctl doctor on \(next)")
         } else if isTunnel {
@@ -135,6 +137,7 @@ struct TraceVerdict: Equatable, Sendable {
             self.init(
                 "\(departure), and did not arrive on \(next), so the network between them drops it",
                 remedy: "open that in the firewall or security group between them, or in an eBPF or tc filter on either interface"
+                    + (doubt.map { "; \($0)" } ?? "")
             )
         }
     }

@@ -25,10 +25,10 @@ struct Tracer: Sendable {
         let probe: Probe = lead.probe
         var evidence = TraceVerdict.Evidence(outcome: Probe.Outcome(.untried))
         (evidence.sender, evidence.receiver) = self.ends(of: lead)
-        let hasWorker: Bool = [evidence.sender, evidence.receiver].contains {
+        evidence.crossesTunnel = [evidence.sender, evidence.receiver].contains {
             $0.flatMap { self.fleet?.machine(at: $0) }?.role == .worker
         }
-        evidence.needsOverlay = lead.mayMeetPolicy && hasWorker
+        evidence.isForPod = lead.mayMeetPolicy
         var local: Trace?
         do { local = try Trace(probe, needs: self.needs) } catch { evidence.refusals[self.name] = "\(error)" }
         // Any controller may be the gateway to a host that runs no gotunnel.

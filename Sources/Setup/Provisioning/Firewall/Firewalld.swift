@@ -59,11 +59,28 @@ struct Firewalld: HostFirewall {
         }
     }
 
-    static func command(accepting rule: FirewallRule) -> String {
+    /// - Parameter interface: by which the traffic arrives. Without it, or without a zone of its own, that is the default zone's.
+    static func command(accepting rule: FirewallRule, on interface: String?, in table: FilterTable) -> String {
         guard case .port(let port, let transport) = rule else { return "gotunnelctl firewall-sync" }
+        let zone: String? = interface.flatMap { Self.zone(of: $0, in: table) }
         // No reload, which would discard kube-proxy's rules.
-        let option = "--add-port=\(port)/\(transport.rawValue)"
-        return "firewall-cmd \(option); firewall-cmd --permanent \(option)"
+        let options: String = (zone.map { "--zone=\($0) " } ?? "") + "--add-port=\(port)/\(transport.rawValue)"
+        return "firewall-cmd \(options); firewall-cmd --permanent \(options)"
+    }
+
+    /// The kernel has a rule such as `iifname "eth0" goto filter_IN_dmz`.
+    private static func zone(of interface: String, in table: FilterTable) -> String? {
+        let prefix = "filter_IN_"
+        let targets: [String] = table.chains.values.flatMap(\.rules).compactMap { rule in
+            guard rule.conditions.contains(where: { $0.field == .input && $0.values.contains(interface) }) else { return nil }
+            switch rule.verdict {
+            case .goto(let chain)?, .jump(let chain)?: return chain
+            default: return nil
+            }
+        }
+        return targets.first { $0.hasPrefix(prefix) && !$0.hasPrefix("\(prefix)policy_") }.map {
+            String($0.dropFirst(prefix.count))
+        }
     }
 
     func accept(_ needs: FirewallNeeds) async throws {

@@ -47,12 +47,18 @@ package enum PlainFirewall {
         let tables: [FilterTable] = listing.tables
         return ports.compactMap { port in
             var packet = FilterTable.Packet(
-                input: port.address == nil ? uplink : nil, transport: port.transport.rawValue, port: port.number,
+                input: port.address == nil || port.isForEveryone ? uplink : nil, transport: port.transport.rawValue,
+                port: port.number,
                 destination: port.address)
             // A rule for the LAN's sources does not open a public port, but one that names the port shows what the operator wants.
             packet.isFromStranger = port.isForEveryone && !tables.contains { $0.namesPort(of: packet) }
             return Self.block(of: .port(port.number, port.transport), [packet], in: tables)
         }
+    }
+
+    /// Whether some rule accepts that TCP port by its number, from whichever sources.
+    package static func names(port: Int, in listing: FirewallListing) -> Bool {
+        listing.tables.contains { $0.namesPort(of: FilterTable.Packet(port: port)) }
     }
 
     /// Whether no rule keeps an unknown machine from the port.
@@ -92,7 +98,8 @@ package enum PlainFirewall {
                 return Block(rule: rule, culprit: "ufw", command: Ufw.command(accepting: rule), isManaged: true)
             }
             if table.name == Firewalld.table {
-                return Block(rule: rule, culprit: "firewalld", command: Firewalld.command(accepting: rule), isManaged: true)
+                let command: String = Firewalld.command(accepting: rule, on: packets[0].input, in: table)
+                return Block(rule: rule, culprit: "firewalld", command: command, isManaged: true)
             }
             let place: String = text.map { "rule \"\(PrintableText.clean($0, limit: 300))\"" } ?? "policy of the chain \(chain)"
             return Block(
