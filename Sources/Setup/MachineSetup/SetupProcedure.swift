@@ -76,6 +76,12 @@ package struct SetupProcedure {
         return change
     }
 
+    /// Loads the modules that such a machine needs, and throws if its kernel will not do. `restore` begins with this too.
+    package func checkKernel(for record: SetupRecord) async throws {
+        let kernel = KernelReview(record, over: self.existing)
+        self.console.warnBeforehand(try kernel.warnings(given: await self.host.tryKernel(for: kernel.featuresToTry)))
+    }
+
     // MARK: Inspect, check, enrol
 
     private func inspect() async -> Inspection {
@@ -86,8 +92,7 @@ package struct SetupProcedure {
 
     private func check(_ goal: SetupGoal) async throws {
         let record: SetupRecord = goal.expectedRecord
-        let kernel = KernelReview(record, over: self.existing)
-        self.console.warnBeforehand(try kernel.warnings(given: await self.host.tryKernel(for: kernel.featuresToTry)))
+        try await self.checkKernel(for: record)
         if self.existing.role == .client, self.existing.record?.nodeNetwork != nil, record.nodeNetwork == nil {
             try await self.console.confirmEndOfNodeNetwork(of: self.existing)
         }

@@ -58,6 +58,11 @@ package struct RestorePlan: Sendable {
         try self.planWriting(source.get(), from: file, decision, start: start, on: target, over: existing)
     }
 
+    /// What the machine is set up as afterwards; nil if its configuration was written by hand.
+    package func record(over existing: Installation) throws -> SetupRecord? {
+        try existing.record ?? self.backup.installation(on: existing.machine).record
+    }
+
     private mutating func planWriting(
         _ source: RestoreSource, from file: ClusterBackup, _ decision: RestoreDecision, start: RestoreJournal.Start,
         on target: RestoreTarget, over existing: Installation

@@ -54,6 +54,16 @@ def test_each_required_feature_is_named_before_any_change(world, without):
     assert world["c1"].ctl("enrolment", "list")["workers"] == []
 
 
+def test_restore_tries_the_kernel_too(world, without):
+    backup = world.directory / "backup"
+    world.must("c1", "backup", backup)
+    world.lose_disk("c1")
+    result = commands.attempt(*world.launcher("c1"), *READ_ONLY, "env", *without("tun"), world.programs / "gotunnelctl",
+                              "restore", backup, "--yes")
+    assert result.returncode == 69, result
+    assert f"nothing was changed: this machine's kernel lacks {REQUIRED['tun']}" in result.stderr
+
+
 @pytest.mark.parametrize("feature", ["socket", pytest.param("tproxy", marks=pytest.mark.long)])
 def test_the_node_network_does_without_interception(world, without, feature):
     w1 = world.machine("w1", "client")

@@ -1,6 +1,7 @@
 import Addresses
 import ArgumentParser
 import KubernetesSetup
+import MachineSetup
 import Provisioning
 import Recovery
 import Settings
@@ -60,6 +61,9 @@ struct Restore: MachineCommand {
         let backup = try ClusterBackup(parsing: source.read(limit: ClusterBackup.sizeLimit), name: "\(source)")
         let startCommand: String? = try before.startCommand()
         let plan = try await RestorePlan(backup, on: target(before), over: before, controller: Controller(before))
+        if let record = try plan.record(over: before) {
+            try await SetupProcedure(before, host: report.host(for: before), console: report).checkKernel(for: record)
+        }
         if let introduction = plan.introduction {
             report.show(introduction)
             report.warnBeforehand(plan.warnings)
