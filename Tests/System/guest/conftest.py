@@ -51,6 +51,20 @@ def guest_image():
         pytest.skip("the guest is not set up; run scripts/setup guest kubernetes")
 
 
+@pytest.fixture
+def power_on(guest_image, debs, world, directory):
+    """Returns what starts a guest in the world's internet. The packages are on its disk."""
+    def power_on(name, kernel):
+        guest = Guest(name, kernel, disk, world.children, world)
+        stack.callback(guest.hang_up)
+        return guest
+
+    disk = make_disk(debs, directory / "files.img")
+    start_network(world.children, world)
+    with ExitStack() as stack:
+        yield power_on
+
+
 @pytest.fixture(scope="package")
 def files(guest_image, debs):
     with temporary_directory() as directory:

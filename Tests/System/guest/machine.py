@@ -114,5 +114,8 @@ class Guest:
         attempt(*self._ssh("sudo", "systemctl", "reboot"), timeout=TIMEOUT)
         self.hang_up()
 
+    def install_client(self):
+        self.run(f"cd {FILES}; dpkg --install gotunnel-common_*.deb gotunnel-client_*.deb")
+
     def hang_up(self):
         attempt(*self._ssh("-O", "exit"))

@@ -1,42 +1,33 @@
 """A worker mounts real NFS from a host behind the controller. Both are guests, and the controller is a namespace on the host."""
 
-import shutil
-from contextlib import ExitStack
-
 import pytest
 from tunnelkit.hosts import run
 
 from support import logs
 
-from .machine import ADDRESSES, FILES, Guest, make_disk, start_network
+from .machine import ADDRESSES
 
 pytestmark = pytest.mark.root
 NAS = "10.0.0.50"
 GATEWAY = "10.0.0.11"
 
 
-def test_a_worker_mounts_an_export_that_wants_a_privileged_port(guest_image, debs, world, directory):
-    shutil.copytree(debs, directory / "files")
-    files = make_disk(directory / "files", directory / "files.img")
-    start_network(world.children, world)
-    with ExitStack() as stack:
-        worker = Guest("w1", "bookworm", files, world.children, world)
-        stack.callback(worker.hang_up)
-        nas = Guest("nas", "trixie", files, world.children, world)
-        stack.callback(nas.hang_up)
-        world.host("c1", ADDRESSES["c1"])
-        run("c1", f"ip address add {GATEWAY}/24 dev eth0")
-        world.init("c1")
-        world.set_settings(f"kubernetes: {{lan_hosts: [{{address: {NAS}, ports: [2049]}}]}}")
+def test_a_worker_mounts_an_export_that_wants_a_privileged_port(world, power_on):
+    worker = power_on("w1", "bookworm")
+    nas = power_on("nas", "trixie")
+    world.host("c1", ADDRESSES["c1"])
+    run("c1", f"ip address add {GATEWAY}/24 dev eth0")
+    world.init("c1")
+    world.set_settings(f"kubernetes: {{lan_hosts: [{{address: {NAS}, ports: [2049]}}]}}")
 
-        nas.wait_for_boot()
-        nas.run(f"ip address add {NAS}/24 dev eth0; install -d -m 777 /srv/data; "
-                f"echo '/srv/data {GATEWAY}(rw,no_subtree_check)' >/etc/exports; "
-                "printf '[nfsd]\\ngrace-time=10\\n' >/etc/nfs.conf; systemctl start nfs-server")
-        assert ",secure," in nas.run("exportfs -v")
-        worker.wait_for_boot()
-        stack.enter_context(logs.on_failure(lambda: worker.run("ip rule; gotunnelctl routes")))
-        worker.run(f"cd {FILES}; dpkg --install gotunnel-common_*.deb gotunnel-client_*.deb")
+    nas.wait_for_boot()
+    nas.run(f"ip address add {NAS}/24 dev eth0; install -d -m 777 /srv/data; "
+            f"echo '/srv/data {GATEWAY}(rw,no_subtree_check)' >/etc/exports; "
+            "printf '[nfsd]\\ngrace-time=10\\n' >/etc/nfs.conf; systemctl start nfs-server")
+    assert ",secure," in nas.run("exportfs -v")
+    worker.wait_for_boot()
+    with logs.on_failure(lambda: worker.run("ip rule; gotunnelctl routes")):
+        worker.install_client()
         worker.run(f"gotunnelctl join {world['c1'].invite('w1')} --yes; mkdir /data")
 
         mount = f"mount -t nfs4 {NAS}:/srv/data /data"
