@@ -87,7 +87,7 @@ def test_an_apiserver_that_does_not_answer_the_worker(world):
     assert_not_ready(world.type("w1", "join"), "no apiserver answers at 203.0.113.77:6443")
     kubeconfig.unlink()
     world.apis[0].stop()
-    assert_not_ready(world.type("w1", "join"), "no apiserver answers at")
+    assert_not_ready(commands.attempt(*world["w1"].command("join", "--yes"), timeout=240), "no apiserver answers at")
     world.must("w1", "readdress", "--server", C1)
 
 
@@ -110,12 +110,12 @@ def test_a_controller_that_closes_its_kubelet_is_only_a_warning(world):
 def test_the_trial_goes_on_for_as_long_as_wait_says(world):
     lay_out(world)
     command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
-    filter_input("c1", "tcp dport 6443 reject with tcp reset")
+    filter_input("w1", "iifname gotunnel0 ct state new drop")
     join = world.children.start("join", world["w1"].command(*command, "--wait", "30m"), may_end=True)
     # Without the option, it gives up after 20 s.
     with pytest.raises(subprocess.TimeoutExpired):
         join.wait(35)
-    run("c1", "nft delete table ip other")
+    run("w1", "nft delete table ip other")
     assert join.wait(commands.TIMEOUT) == 0
 
 

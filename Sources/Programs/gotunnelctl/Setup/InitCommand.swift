@@ -52,6 +52,13 @@ struct Init: MachineCommand {
         if kubernetes, let file = kubeconfig ?? ClusterAccess.usualKubeconfig(for: existing) {
             request.apiserver = try await ClusterAccess.apiserver(of: file, for: existing)
         }
+        if existing.hasKubernetes, existing.isRunning {
+            try await ClusterAccess.waitOutRestart(
+                on: existing.machine, apiserver: request.apiserver ?? existing.record?.apiserver
+            ) {
+                Console.remark("Waiting up to two minutes for the apiserver, which may be restarting: \($0)")
+            }
+        }
         let mode = try await request.resolve(for: existing)
         let addresses = try self.addresses.addresses(for: existing)
         let plan = try SetupPlan.initialise(

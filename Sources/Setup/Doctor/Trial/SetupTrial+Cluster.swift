@@ -51,8 +51,10 @@ extension SetupTrial {
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
             + "admits the port from node_cidr"
-        return await Self.handshake(with: targets, trusting: authorities, remedy: remedy)
-            ?? .needless("intercept_apiserver is false")
+        let result: Result? = await Self.handshake(with: targets, trusting: authorities, remedy: remedy)
+        guard case .failed(let reason, _)? = result else { return result ?? .needless("intercept_apiserver is false") }
+        let ofCluster: [HostPort] = agent.clusterApiservers(endpointHost: self.record.apiserverHost)
+        return await Self.handshake(with: ofCluster, remedy: remedy) == .passed ? .failed(reason) : .apiserverIsDown(reason)
     }
 
     /// Whether an apiserver answers, but with a certificate that the running kubelet would refuse. One address is enough, because

@@ -1,6 +1,7 @@
 import AdminClient
 import AdminModel
 import Enrolment
+import KubernetesSetup
 import Provisioning
 import Settings
 import Support
@@ -32,6 +33,8 @@ package struct SetupTrial: Sendable {
         case skipped(String)
         /// Something does not work that the machine can do without.
         case doubtful(String)
+        /// The apiserver answers at none of the cluster's addresses, so it may be restarting.
+        case apiserverIsDown(String)
         case failed(String, Lead? = nil)
     }
 
@@ -99,13 +102,19 @@ package struct SetupTrial: Sendable {
 
     private func step(_ summary: String, _ attempt: @escaping @Sendable () async throws -> Result) -> Step {
         .task(summary) {
-            let end: ContinuousClock.Instant = max(.now + Self.retryTimeout, self.deadline)
+            var end: ContinuousClock.Instant = max(.now + Self.retryTimeout, self.deadline)
+            let endOfRestart: ContinuousClock.Instant = max(.now + ClusterAccess.restartTimeout, self.deadline)
             while true {
                 switch try await attempt() {
                 case .passed: return .verified
                 case .needless(let reason): return .needless(reason)
                 case .skipped(let reason): return .skipped(reason)
                 case .doubtful(let warning): return .warned(PrintableText.clean(warning, limit: 1_000))
+                case .apiserverIsDown(let reason):
+                    guard .now < endOfRestart else { throw Failure(reason: PrintableText.clean(reason, limit: 1_000)) }
+                    try await Task.sleep(for: .seconds(1))
+                    // A load balancer notices its return later.
+                    end = max(.now + Self.retryTimeout, end)
                 case .failed where .now < self.deadline: try await Task.sleep(for: .seconds(1))
                 case .failed(let reason, let lead):
                     let isLast: Bool = .now > end

@@ -7,6 +7,9 @@ import Support
 
 /// This machine's way to administer its cluster: kubeadm's files, or a kubeconfig that the operator has named.
 package struct ClusterAccess: Sendable {
+    /// How long `init` and `join` wait for an apiserver that may be restarting.
+    package static let restartTimeout: Duration = .seconds(120)
+
     let machine: Machine
     let kubectl: Kubectl
     /// Nil without kubeadm.
@@ -26,6 +29,20 @@ package struct ClusterAccess: Sendable {
     }
 
     var credential: ServerCredential { ServerCredential(machine: self.machine, kubectl: self.kubectl) }
+
+    /// For a repeated `init`, which a playbook may run while the apiserver restarts. The next request reports a lasting failure.
+    /// - Parameter onWaiting: gets kubectl's error, once.
+    package static func waitOutRestart(
+        on machine: Machine, apiserver: SetupRecord.Apiserver?, onWaiting: (String) -> Void
+    ) async throws {
+        let path: String = "/api/v1/namespaces/kube-system"
+        guard let kubectl = try ClusterAccess(machine, apiserver: apiserver)?.kubectl,
+            let failure = await kubectl.failure(toGet: path)
+        else { return }
+        onWaiting(failure)
+        let deadline: ContinuousClock.Instant = .now + Self.restartTimeout
+        while .now < deadline, await kubectl.failure(toGet: path) != nil { try await Task.sleep(for: .seconds(1)) }
+    }
 
     /// Returns the administrator's kubeconfig of k3s or RKE2, unless the machine has kubeadm's files or was given another.
     static func kubeconfigOfDistribution(for existing: Installation) -> String? {
