@@ -62,7 +62,7 @@ import Testing
         func with(tried: Int) -> [Finding] {
             self.findings(.client) { ($0.silentHosts, $0.triedHosts) = (["a": "timed out"], tried) }
         }
-        #expect(with(tried: 2).blames(.nodes, .warning, "--node-ip a"))
+        #expect(with(tried: 2).blames(.nodes, .warning, "gotunnelctl nodes"))
         #expect(with(tried: 1).blames(.nodes, .warning, "no controller's kubelet answers through gotunnel0 (a: timed out)"))
     }
 }

@@ -1,21 +1,58 @@
 import Addresses
 import Kubernetes
+import NIOCore
 import Testing
 import TunnelWire
 
 @testable import TunnelServer
 
 @Suite struct StrayNodesTests {
-    @Test(arguments: [
-        ("192.168.1.10", "198.51.100.11", false, true), ("192.168.1.11", "198.51.100.11", false, false),
-        ("192.168.1.10", "198.51.100.11", true, false), ("192.168.1.10", "192.168.1.10", true, true),
-    ])
-    func aNodeWithAWorkersLANAddress(node: String, seenAt: String, isNeighbour: Bool, isNamed: Bool) throws {
-        var locator = Locator(port: 0, locals: [.init(address: 0xC0A8_010A, prefixLength: 24)])
-        locator.observed = try #require(IPAddress(seenAt)).bytes
-        let strays = StrayNodes(nodes: [Node(name: "pi", addresses: [try #require(Host(node))])], locators: ["w1": locator]) {
-            _ in isNeighbour
+    private func strays(
+        node: String, claims: [String: String], isLinkSource: Bool = false, isNeighbour: Bool = false, earlier: [IPAddress] = []
+    ) throws -> StrayNodes {
+        let shared = try claims.mapValues { text in
+            [RouteClaims.SharedAddress(try #require(IPAddress(text)?.node), isLinkSource: isLinkSource)]
         }
-        #expect(strays.rows.contains { $0.reason?.contains("the worker w1") ?? false } == isNamed)
+        return StrayNodes(
+            nodes: [Node(name: "pi", addresses: [try #require(Host(node))])], sharedAddresses: shared, earlier: earlier
+        ) { _ in isNeighbour }
+    }
+
+    @Test(arguments: [
+        ("192.168.1.10", false, false, true), ("192.168.1.11", false, false, false),
+        ("192.168.1.10", false, true, false), ("192.168.1.10", true, true, true),
+    ])
+    func aNodeWithAWorkersLANAddress(node: String, isLinkSource: Bool, isNeighbour: Bool, isStray: Bool) throws {
+        let strays = try self.strays(
+            node: node, claims: ["w1": "192.168.1.10"], isLinkSource: isLinkSource, isNeighbour: isNeighbour)
+        #expect(strays.rows.contains { $0.reason?.contains("the worker w1") ?? false } == isStray)
+        #expect(strays.guarded.map(\.description) == (isStray ? [node] : []))
+    }
+
+    @Test(arguments: [false, true]) func aPublicAddressIsGuardedOnlyIfTheLinkComesFromIt(isLinkSource: Bool) throws {
+        let strays = try self.strays(node: "198.51.100.7", claims: ["w1": "198.51.100.7"], isLinkSource: isLinkSource)
+        #expect(strays.rows.count == 1)
+        #expect(strays.guarded.isEmpty != isLinkSource)
+    }
+
+    @Test func twoHomesWithOneAddressAreBothNamed() throws {
+        let strays = try self.strays(node: "192.168.1.10", claims: ["w1": "192.168.1.10", "w2": "192.168.1.10"])
+        #expect(strays.rows.first?.reason?.contains("the worker w1 or w2") == true)
+    }
+
+    @Test func aNodeStaysGuardedUntilItIsGone() throws {
+        let address = try #require(IPAddress("192.168.1.10"))
+        #expect(try self.strays(node: "192.168.1.10", claims: [:], earlier: [address]).guarded == [address])
+        #expect(try self.strays(node: "192.168.1.11", claims: [:], earlier: [address]).guarded.isEmpty)
+    }
+
+    @Test func theClaimsSurviveTheWireUpToTheirLimit() throws {
+        var claims = RouteClaims(isNode: true)
+        claims.locator = Locator(port: 1, locals: [])
+        claims.sharedAddresses = try (1...5).map { .init(try #require(IPAddress("10.0.0.\($0)")?.node), isLinkSource: $0 == 2) }
+        var buffer = ByteBuffer()
+        claims.write(into: &buffer)
+        #expect(claims.sharedAddresses.count == 4)
+        #expect(try RouteClaims(reading: &buffer) == claims)
     }
 }

@@ -17,6 +17,7 @@ extension NodeDevice {
 
     package var learned: LearnedState { self.state.withLock { $0.learned } }
     package var lans: LANs { self.applied?.plan.lans ?? LANs() }
+    package var sharedAddresses: [IPAddress] { self.applied?.plan.sharedAddresses ?? [] }
 
     /// For `status`: the interfaces that have an address or a router; nil while the device is down.
     package var interfaces: [InterfaceStatus]? {

@@ -266,6 +266,7 @@ package final class NodeDevice: Sendable {
         let gateways: Set<IPAddress>
         let rivalForLinkMark: UInt32?
         let lans: LANs
+        let sharedAddresses: [IPAddress]
         let podPorts: [Int]
         let isUpgrading: Bool
         let forwarding: NodeReconciler.Forwarding
@@ -276,6 +277,7 @@ package final class NodeDevice: Sendable {
             self.gateways = applied.plan.facts.networks.gateways
             self.rivalForLinkMark = applied.plan.facts.otherRules.rivalForLinkMark
             self.lans = applied.plan.lans
+            self.sharedAddresses = applied.plan.sharedAddresses
             self.podPorts = applied.state.input.learned.podPorts
             self.isUpgrading = applied.state.input.fallback == .suspended
             self.forwarding = applied.forwarding

@@ -16,7 +16,20 @@ package struct RouteClaims: WirePayload, Equatable {
         }
     }
 
+    /// An address of the client's machine that another Node has as its InternalIP.
+    package struct SharedAddress: Sendable, Equatable {
+        package let address: NodeAddress
+        /// Whether the client's link comes from that address. Only a server sets it.
+        package let isLinkSource: Bool
+
+        package init(_ address: NodeAddress, isLinkSource: Bool = false) {
+            self.address = address
+            self.isLinkSource = isLinkSource
+        }
+    }
+
     package static let frameType = FrameType.routes
+    private static let sharedAddressLimit: Int = 4
 
     /// The client is the Kubernetes node of its name.
     package var isNode: Bool
@@ -28,6 +41,10 @@ package struct RouteClaims: WirePayload, Equatable {
     package private(set) var destinations: [String]
     /// Never in the registry.
     package var device: Device?
+    /// Usually empty. New in version 0.8.0.
+    package var sharedAddresses: [SharedAddress] = [] {
+        didSet { self.sharedAddresses = Array(self.sharedAddresses.prefix(Self.sharedAddressLimit)) }
+    }
     /// Nil unless the client takes part in direct links. The fields from here on are only in the registry.
     package var locator: Locator?
     /// The client's Node is reached without the tunnel.
@@ -52,7 +69,7 @@ package struct RouteClaims: WirePayload, Equatable {
         buffer.writeInteger(
             UInt8(
                 flags: self.isNode, self.carriesPackets, self.device != nil, self.locator != nil, self.isOrdinaryNode,
-                self.carriesIPv6, self.locator?.hasExtension ?? false))
+                self.carriesIPv6, self.locator?.hasExtension ?? false, !self.sharedAddresses.isEmpty))
         buffer.writeWireHosts(self.destinations)
         if let device {
             buffer.writeWire(device.address)
@@ -60,6 +77,12 @@ package struct RouteClaims: WirePayload, Equatable {
         }
         self.locator?.write(into: &buffer)
         if let locator, locator.hasExtension { locator.writeExtension(into: &buffer) }
+        guard !self.sharedAddresses.isEmpty else { return }
+        buffer.writeInteger(UInt8(self.sharedAddresses.count))
+        for shared in self.sharedAddresses {
+            buffer.writeWire(shared.address)
+            buffer.writeInteger(UInt8(flags: shared.isLinkSource))
+        }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -73,6 +96,13 @@ package struct RouteClaims: WirePayload, Equatable {
         self.isOrdinaryNode = flags & 16 != 0
         self.carriesIPv6 = flags & 32 != 0
         if flags & 64 != 0 { try self.locator?.readExtension(from: &buffer) }
+        guard flags & 128 != 0 else { return }
+        for _ in 0..<(try buffer.readWire(UInt8.self, "address count")) {
+            let address: NodeAddress = try buffer.readNodeAddress("shared address")
+            let isLinkSource: Bool = try buffer.readWire(UInt8.self, "address flags") & 1 != 0
+            guard self.sharedAddresses.count < Self.sharedAddressLimit else { continue }
+            self.sharedAddresses.append(SharedAddress(address, isLinkSource: isLinkSource))
+        }
     }
 }
 

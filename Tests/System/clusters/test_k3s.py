@@ -117,7 +117,7 @@ def test_an_agent_that_has_lost_its_settings_is_recognised_and_gets_its_name_bac
     (root / "var/lib/rancher/k3s/agent/kubelet.kubeconfig").touch()
     world.put_node("raspberrypi", "192.168.1.11")
     wait_for("it is recognised", lambda: "raspberrypi has the LAN address of the worker w1" in world.must("c1", "nodes"))
-    assert "--node-ip" not in world.must("c1", "nodes")
+    assert "--node-ip" not in world.type("c1", "nodes").stderr
     world.must("w1", "join")
     assert 'node-name: "w1"' in (root / "etc/rancher/k3s/config.yaml.d/90-gotunnel.yaml").read_text()
 

@@ -24,6 +24,7 @@ extension ServerLinks {
         var claims = self.settings.routeClaims
         claims.device = self.packets?.report
         claims.carriesIPv6 = self.packets?.device.carriesIPv6 ?? false
+        claims.sharedAddresses = self.packets?.device.sharedAddresses.compactMap(\.node).map { .init($0) } ?? []
         return claims
     }
 

@@ -35,11 +35,6 @@ struct IntroductionTable: Sendable {
     /// The entries of all current answers.
     var count: Int { self.subjects.values.reduce(0) { $0 + $1.count } }
 
-    /// The workers that have one of these IPv4 addresses in a LAN, by name.
-    func locators(at addresses: Set<UInt32>) -> [String: Locator] {
-        self.locators.compactMapValues { $0.values.first { $0.locals.contains { addresses.contains($0.address) } } }
-    }
-
     /// - Parameter claims: nil when that server's session with the worker is over.
     mutating func set(_ claims: RouteClaims?, of worker: String, at server: ServerName) {
         guard self.locators[worker]?[server] != claims?.locator else { return }

@@ -25,6 +25,8 @@ final class NodeDirectory: Sendable {
         var wanted: [String: AddressRequest] = [:]
         /// What linked workers report about their own routes.
         var workerProblems: [String: String] = [:]
+        /// By worker, and by the server that has the session.
+        var sharedAddresses: [String: [ServerName: [RouteClaims.SharedAddress]]] = [:]
         var obstacles: [String: Obstacle] = [:]
         var readiness: Readiness = .starting
     }
@@ -41,6 +43,8 @@ final class NodeDirectory: Sendable {
     }
 
     func node(at address: PacketAddress) -> NodeAddress? { self.table.withLock { $0.node(at: address) } }
+
+    func owner(of address: NodeAddress) -> NodeTable.Owner? { self.table.withLock { $0.owners[address] } }
 
     var current: NodeTable { self.table.withLock { $0 } }
 
@@ -76,6 +80,20 @@ final class NodeDirectory: Sendable {
     /// An empty text is no problem.
     func setProblem(_ text: String, of worker: String) {
         self.state.withLock { $0.workerProblems[worker] = text.isEmpty ? nil : text }
+    }
+
+    /// By the workers' names.
+    var sharedAddresses: [String: [RouteClaims.SharedAddress]] {
+        self.state.withLock { $0.sharedAddresses }.mapValues { Array($0.values.joined()) }
+    }
+
+    func set(sharedAddresses: [RouteClaims.SharedAddress], of worker: String, at server: ServerName) {
+        self.state.withLock { state in
+            guard (state.sharedAddresses[worker]?[server] ?? []) != sharedAddresses else { return }
+            state.sharedAddresses[worker, default: [:]][server] = sharedAddresses.isEmpty ? nil : sharedAddresses
+            state.sharedAddresses.removeIfEmpty(worker)
+            self.changes.continuation.yield()
+        }
     }
 
     func apply(_ change: NodeTableChanges.Change) {

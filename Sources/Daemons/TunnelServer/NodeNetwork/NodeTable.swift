@@ -34,6 +34,8 @@ struct NodeTable: Sendable {
         var neighbours: Set<IPAddress> = []
         /// The Nodes that are known to lie outside that network.
         var distantNodes: Set<IPAddress> = []
+        /// See `StrayNodes.guarded`.
+        var strayNodes: [IPAddress] = []
         var reachesLANHosts: Bool = true
         /// During a live upgrade of this server, its sessions are yet to be resumed, and the LAN does not stand in for them.
         var isUpgrading: Bool = false
@@ -168,9 +170,11 @@ struct NodeTable: Sendable {
             input.apiservers.contains($0) && $0 != input.internalIP && !internalIPs.contains($0)
         }
         let own: [IPAddress] = self.info.own.map(\.ip)
-        return NodeAssignment.Controller(
+        var controller = NodeAssignment.Controller(
             internalIP: input.internalIP, fallbacks: internalIPs, aliases: aliases.filter(own.contains),
             peerAliases: aliases.filter { !own.contains($0) })
+        controller.strayNodes = input.strayNodes
+        return controller
     }
 
     /// For addresses within the range, which change nothing else. Nil takes a worker's address away.

@@ -279,7 +279,9 @@ struct ServerNodeNetwork: Sendable {
         input.apiserverPorts = pinnedPorts.subtracting([6_443]).sorted().map { PortRange($0...$0) }
         input.podPorts = self.nodeDevice?.learned.podPorts ?? []
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
+        input.strayNodes = StrayNodes(routing, earlier: earlier).guarded
         if input.nodes == nil, let earlier {
+            input.strayNodes = earlier.controller?.strayNodes ?? []
             input.isDualStack = earlier.isDualStack
             input.ipv6Hosts = earlier.ipv6Hosts
             input.announced = earlier.announced

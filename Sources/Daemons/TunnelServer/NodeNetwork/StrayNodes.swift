@@ -2,51 +2,71 @@ import Addresses
 import AdminModel
 import Kubernetes
 import Netlink
+import NodeNetwork
 import Support
 import TunnelWire
 
 /// Recognises a worker whose kubelet has registered under another name and with its LAN address, as an agent of k3s does once it
 /// has lost its settings. Such a Node looks like one that has yet to join. Pure.
 ///
-/// A worker can claim any LAN address, so the result is only advice, and changes no route.
+/// Two homes may both use 192.168.1.10, and a worker can claim any address. So no packet is sent to a worker because of this. The
+/// Node is named, and the guard keeps its overlay from leaving the controller's own network.
 struct StrayNodes {
-    /// The Nodes that run no daemon.
+    /// The Nodes that are not on the control plane, and have no client of their name.
     let nodes: [Node]
     /// By the workers' names.
-    let locators: [String: Locator]
+    let sharedAddresses: [String: [RouteClaims.SharedAddress]]
+    /// The last value of `guarded`. The overlay is still sent there while the worker is offline, and so claims nothing.
+    let earlier: [IPAddress]
     /// Whether an address is in a subnet of this controller.
     let isNeighbour: (IPAddress) -> Bool
 
+    /// A public address counts only if the worker's link comes from it. Otherwise any worker could cut off a Node at another provider.
+    var guarded: [IPAddress] {
+        let addresses: [IPAddress] = self.nodes.compactMap(\.internalIPv4).filter { address in
+            self.earlier.contains(address) || self.claims(to: address).values.contains { $0.isLinkSource || address.isPrivate }
+        }
+        return Set(addresses.compactMap(\.node)).sorted().map(\.ip)
+    }
+
     var rows: [RouteRow] {
         self.nodes.sorted { $0.name < $1.name }.compactMap { node in
-            guard let address = node.internalIPv4, case let workers = self.workers(at: address), !workers.isEmpty else {
-                return nil
-            }
+            guard let address = node.internalIPv4 else { return nil }
+            let workers: [String] = self.claims(to: address).keys.sorted()
+            guard !workers.isEmpty || self.earlier.contains(address) else { return nil }
+            let worker: String =
+                workers.isEmpty
+                ? "a worker that is offline or has moved" : "the worker " + workers.prefix(3).joined(separator: " or ")
             let reason: String =
-                "the Node \(node.name) has the LAN address of the worker \(workers.prefix(3).joined(separator: " or ")). If it is that "
+                "the Node \(node.name) has the LAN address of \(worker). If it is that "
                 + "machine, its kubelet has lost its node address, as after installing k3s again: run gotunnelctl join there"
                 + "; if the Node then has another name, run kubectl delete node \(node.name)"
             return RouteRow(destination: "\(address)", kind: .nodeNetwork, reason: reason)
         }
     }
 
-    /// A Node at 192.168.1.10 beside this controller is not the worker that has the same address in a distant home.
-    private func workers(at address: IPAddress) -> [String] {
-        let number: UInt32? = address.ipv4
-        return self.locators.filter { _, locator in
-            locator.locals.contains { $0.address == number } && (locator.observed == address.bytes || !self.isNeighbour(address))
-        }.keys.sorted()
+    /// By the workers' names. A Node at 192.168.1.10 beside this controller is not the worker with that address in a distant home.
+    private func claims(to address: IPAddress) -> [String: RouteClaims.SharedAddress] {
+        self.sharedAddresses.compactMapValues { claims in
+            let matching: [RouteClaims.SharedAddress] = claims.filter { $0.address.ip == address }
+            guard let first = matching.first else { return nil }
+            return matching.first(where: \.isLinkSource) ?? (self.isNeighbour(address) ? nil : first)
+        }
     }
 }
 
 extension StrayNodes {
-    init(_ table: NodeTable, _ routing: RoutingTable) {
-        let all: [Node] = routing.watcher?.withView { Array($0.nodes.objects.values) } ?? []
+    init(_ routing: RoutingTable, earlier assignment: NodeAssignment?) {
+        let shared: [String: [RouteClaims.SharedAddress]] = routing.nodes?.sharedAddresses ?? [:]
+        let earlier: [IPAddress] = assignment?.controller?.strayNodes ?? []
+        let suspects: Set<IPAddress> = Set(shared.values.joined().map(\.address.ip) + earlier)
+        let all: [Node] = suspects.isEmpty ? [] : routing.watcher?.withView { Array($0.nodes.objects.values) } ?? []
         let nodes: [Node] = all.filter { node in
-            !node.isControlPlane && node.internalIPv4?.node.flatMap { table.owners[$0] } == .host
+            guard let address = node.internalIPv4, suspects.contains(address), !node.isControlPlane else { return false }
+            // A new process has no owners yet.
+            let owner: NodeTable.Owner = address.node.flatMap { routing.nodes?.owner(of: $0) } ?? .host
+            return owner == .host && !routing.isTunnelled(node.name)
         }
-        let addresses = Set(nodes.compactMap { $0.internalIPv4?.ipv4 })
-        let locators: [String: Locator]? = nodes.isEmpty ? nil : routing.nodes?.introducer.update { $0.locators(at: addresses) }
-        self.init(nodes: nodes, locators: locators ?? [:], isNeighbour: HostNetworks.isOnLink)
+        self.init(nodes: nodes, sharedAddresses: shared, earlier: earlier, isNeighbour: HostNetworks.isOnLink)
     }
 }

@@ -71,6 +71,7 @@ final class RoutingTable: Sendable {
             return state.tunnelled.insert(client).inserted
         }
         self.nodes?.introducer.update { $0.set(claims, of: client, at: server) }
+        self.nodes?.set(sharedAddresses: claims?.sharedAddresses ?? [], of: client, at: server)
         if isNew {
             self.logger.notice("node is reached through its client from now on", metadata: ["client": "\(client)"])
             self.newlyTunnelled.send(client)

@@ -119,6 +119,7 @@ final class SessionRouting {
         self.paths?.isActive = self.nodeAddress != nil
         allowed.locator = self.details.place.flatMap { self.paths?.locator(seenAt: self.details.source, place: $0) }
         allowed.isOrdinaryNode = allowed.isNode && self.details.place?.nodeIP != nil
+        if self.nodeAddress != nil, !allowed.isOrdinaryNode { allowed.sharedAddresses = self.sharedAddresses }
         self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused
@@ -127,6 +128,15 @@ final class SessionRouting {
         let record = allowed.isEmpty ? nil : allowed
         self.table.set(record, of: self.client, at: self.directory.name)
         self.directory.publish(routes: record, of: self.client)
+    }
+
+    /// Those of the worker's addresses that a Node without a daemon has too. A client before 0.8.0 tells only its locator.
+    private var sharedAddresses: [RouteClaims.SharedAddress] {
+        let locals: [NodeAddress] = self.paths?.report.locator?.locals.compactMap { IPAddress(ipv4: $0.address).node } ?? []
+        return Set(self.claimed.sharedAddresses.map(\.address) + locals).sorted().compactMap { address in
+            guard self.table.nodes?.owner(of: address) == .host else { return nil }
+            return .init(address, isLinkSource: HostPort(self.details.source)?.address?.unmapped == address.ip)
+        }
     }
 
     /// Whether a host was covered by a route that the rules no longer allow. Call it before `applyRules`.

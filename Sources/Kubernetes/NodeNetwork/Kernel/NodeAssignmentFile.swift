@@ -31,6 +31,7 @@ package struct NodeAssignmentFile: Sendable {
         var provenDefaultRoute: StoredRoute?
         var callers: [String]?
         var peerAliases: [String]?
+        var strayNodes: [String]?
         var podCIDRs: [String]?
         /// Missing in the file of a version before 0.8.0, which is how the migration knows that it is due.
         var inheritedLANs: [String]?
@@ -96,10 +97,11 @@ package struct NodeAssignmentFile: Sendable {
     private static func kind(in document: Document, _ role: Role) -> NodeAssignment.Kind {
         let fallbacks: [IPAddress] = Self.addresses(document.fallbacks)
         if role == .server {
-            return .controller(
-                .init(
-                    internalIP: Self.addresses([document.internalIP ?? ""]).first, fallbacks: fallbacks,
-                    aliases: Self.addresses(document.aliases), peerAliases: Self.addresses(document.peerAliases)))
+            var controller = NodeAssignment.Controller(
+                internalIP: Self.addresses([document.internalIP ?? ""]).first, fallbacks: fallbacks,
+                aliases: Self.addresses(document.aliases), peerAliases: Self.addresses(document.peerAliases))
+            controller.strayNodes = Self.addresses(document.strayNodes)
+            return .controller(controller)
         }
         if document.hosts.contains(document.address) { return .ordinaryNode(fallbacks: fallbacks) }
         var hostPorts: [IPAddress: Set<PortRange>] = [:]
@@ -166,6 +168,7 @@ package struct NodeAssignmentFile: Sendable {
         document.podCIDRs = learned.podCIDRs.map(\.description)
         if let controller = assignment.controller {
             document.peerAliases = controller.peerAliases.map(\.description)
+            if !controller.strayNodes.isEmpty { document.strayNodes = controller.strayNodes.map(\.description) }
             document.neighbours = learned.neighbours.map(\.description)
             document.podPorts = learned.podPorts
         } else {

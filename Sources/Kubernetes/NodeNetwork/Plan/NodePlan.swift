@@ -114,6 +114,9 @@ package struct NodePlan: Sendable {
         return self.machines.filter { !claimed.contains($0) }
     }
 
+    /// On a worker: its own addresses that another Node has as its InternalIP.
+    var sharedAddresses: [IPAddress] { self.input.isWorker ? self.assignment.hosts.filter(self.facts.networks.has) : [] }
+
     // MARK: Without a route
 
     /// The controller that can carry the packets of a server or an ordinary Node while its device has no carrier.

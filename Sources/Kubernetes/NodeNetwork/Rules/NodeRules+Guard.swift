@@ -24,7 +24,7 @@ extension NodeRules {
             rules += self.fallbackRules(family)
             rules.append([.destination(in: family.nodes), Self.leak])
             if self.input.isWorker { rules += self.workerRules(family) }
-            if self.input.isController { rules += self.controllerRules(family) }
+            if self.input.isController { rules += self.controllerRules(family) + self.strayRules(family) }
         }
         if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
         self.add(.init("guard", .filter, .postrouting, priority: 0, rules))
@@ -96,6 +96,16 @@ extension NodeRules {
         let exemptions: [Ruleset.Rule] =
             [[.rewrittenConnection, .return]] + Self.exemptions(for: family.plan.privateNetwork, family.family)
         return exemptions.map { [fromWorkers] + $0 } + destinations.map { [fromWorkers, .destination(in: $0), Self.leak] }
+    }
+
+    /// The overlay for a worker that has registered as the Node 192.168.1.10 would follow the default route to the provider. If that
+    /// Node is another machine after all, and in this controller's own network, it keeps its overlay.
+    private func strayRules(_ family: Family) -> [Ruleset.Rule] {
+        guard let strays = family.plan.assignment.controller?.strayNodes, !strays.isEmpty else { return [] }
+        let toStrays = Statement.destination(in: .init("stray_nodes", family.family, ranges: strays.map { CIDR($0) }))
+        let exemptions: [Ruleset.Rule] = Self.exemptions(for: family.plan.privateNetwork, family.family)
+        let overlays: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [Self.leak] }
+        return (exemptions + overlays).map { [toStrays] + $0 }
     }
 
     private static func exemptions(for paths: [ClearPath], _ family: AddressFamily) -> [Ruleset.Rule] {

@@ -73,9 +73,10 @@ enum NodeNetworkDiagnosis {
         return silent.map { host, reason in
             Finding(
                 .nodes, .warning, about: "Node \(host)", "does not answer through \(Self.device): \(reason)",
+                // Only a controller can tell an ordinary Node from a worker whose kubelet has lost its settings.
                 remedy:
-                    "see its state in gotunnelctl nodes on a controller. If it is on and runs no gotunnel, it needs gotunnelctl invite NAME "
-                    + "--node-ip \(host.contains(":") ? "IPV4" : host), or a route; see \"Ordinary Nodes\" in docs/node-network.md"
+                    "run gotunnelctl nodes on a controller, which says whether that Node is on, and whether it has to join; "
+                    + "see \"Ordinary Nodes\" in docs/node-network.md"
             ).with(Self.lead(toKubeletAt: host)?.suspecting("does not answer through \(Self.device): \(reason)"))
         }.limited()
     }
