@@ -1,5 +1,5 @@
-// Preloaded, this makes the kernel answer as one that lacks what $LACKS names: "rules" for policy routing, "netfilter", "tun",
-// "chain" for nftables' chains of the type nat, or one of its expressions, such as "socket".
+// Preloaded, this makes the kernel answer as one that lacks what $LACKS names: "rules" for policy routing, "rules6" for that of
+// IPv6, "netfilter", "tun", "chain" for nftables' chains of the type nat, or one of its expressions, such as "socket".
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -63,6 +63,8 @@ ssize_t send(int file, const void *data, size_t size, int flags) {
     char *bytes = malloc(size);
     memcpy(bytes, data, size);
     if (protocol == NETLINK_ROUTE && lacks("rules")) drop_policy_routing((struct nlmsghdr *)bytes);
+    // The family is the first byte of a route's and of a rule's message.
+    if (protocol == NETLINK_ROUTE && lacks("rules6") && bytes[NLMSG_HDRLEN] == AF_INET6) drop_policy_routing((struct nlmsghdr *)bytes);
     if (protocol == NETLINK_NETFILTER) {
         if (lacks("chain")) misspell(bytes, size, NFTA_CHAIN_TYPE, "nat");
         else misspell(bytes, size, NFTA_EXPR_NAME, getenv("LACKS"));

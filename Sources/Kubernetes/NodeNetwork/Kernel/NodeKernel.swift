@@ -56,6 +56,9 @@ package struct NodeKernel: Sendable {
         guard state.input.assignment.ipv6 != nil else {
             return "this machine's Node has no IPv6 InternalIP; start its kubelet with both addresses in --node-ip"
         }
+        if interface.hasIPv6, KernelFeature.ipv6PolicyRouting.isMissing {
+            return "the kernel lacks \(KernelFeature.ipv6PolicyRouting)"
+        }
         return
             "IPv6 is disabled on \(state.input.isController ? "this controller" : "this machine"); see the sysctl disable_ipv6"
     }

@@ -156,7 +156,7 @@ struct NodeReconciler: Sendable {
         let reading = try HostSurvey(
             input, watching: watchlist, device: try Interface.named(NodeNetworkSettings.interface)?.index)
         var ipv6: HostFacts?
-        if let assignment = input.assignment.ipv6, Self.kernelHasIPv6 {
+        if let assignment = input.assignment.ipv6, Self.kernelHasIPv6, !KernelFeature.ipv6PolicyRouting.isMissing {
             ipv6 = try reading.facts(for: assignment).remembering(last?.ipv6)
         }
         self.survey = Survey(
