@@ -24,6 +24,7 @@ import Testing
         #expect(
             try self.refusal { _ in }.contains("another machine's Node, at 10.0.0.21; choose another name: get an invitation"))
         #expect(try self.refusal(names: "*") { _ in }.contains("choose another name: repeat this command with --name"))
+        #expect(try self.refusal { _ in }.contains("If this machine is that Node, use gotunnelctl invite pi --replace"))
         #expect(try self.refusal(of: "10.0.0.21") { _ in } == "none")
         #expect(try self.refusal { $0.node = nil } == "none")
         #expect(try self.refusal { $0.isLeftByWorker = true } == "none")

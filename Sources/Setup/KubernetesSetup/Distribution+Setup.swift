@@ -60,7 +60,8 @@ extension Distribution {
             return start + "run:\n\n  k0s worker --kubelet-extra-args='--node-ip=\(address) --hostname-override=\(name)' TOKEN"
         case .microk8s:
             return start + "run microk8s join --worker, which overwrites the kubelet's arguments.\n"
-                + "Only then set --node-ip=\(address) in /var/snap/microk8s/current/args/kubelet, and restart MicroK8s."
+                + "Only then set --node-ip=\(address) and --hostname-override=\(name) in /var/snap/microk8s/current/args/kubelet, "
+                + "and restart MicroK8s."
         }
     }
 
@@ -69,7 +70,7 @@ extension Distribution {
         let host: String = apiserver.map { "\($0.host)" } ?? "CONTROLLER"
         return """
             Its node address is \(address), which its kubelet must use. kubeadm is not installed here. Install it, repeat this \
-            command and run kubeadm join; or start the agent of k3s, RKE2 or k0s, with that distribution's TOKEN:
+            command and run kubeadm join --node-name \(name); or start the agent of k3s, RKE2 or k0s, with that distribution's TOKEN:
 
               k3s agent --node-ip \(address) --flannel-iface \(NodeNetworkSettings.interface) --node-name \(name) \
             --server https://\(host):\(apiserver?.port ?? 6_443) --token TOKEN

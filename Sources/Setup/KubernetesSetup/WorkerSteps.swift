@@ -37,10 +37,19 @@ package enum WorkerSteps {
             before = [.file(machine.path(self.dropInPath(machine)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
-        // The kernel's review has warned of such a lack, or refused the setup.
-        guard intercepts, KernelFeature.missing(among: KernelFeature.diversion).isEmpty else { return ExtraSteps(before: before) }
+        guard intercepts else { return ExtraSteps(before: before) }
         // The name comes from the network and goes into a system file.
-        let unresolved = apiserverHost.flatMap { HostName.isValid($0) && !self.resolves($0) ? $0 : nil }
+        let name: String? = apiserverHost.flatMap { HostName.isValid($0) ? $0 : nil }
+        let unresolved: String? = name.flatMap { self.resolves($0) ? nil : $0 }
+        // The kernel's review has warned of such a lack, or refused the setup.
+        guard KernelFeature.missing(among: KernelFeature.diversion).isEmpty else {
+            // A file that cannot be read has no line of an earlier join.
+            let hosts: String = (try? machine.text(at: "/etc/hosts")) ?? ""
+            guard let name, unresolved != nil || hosts.contains(" \(name) # added by gotunnelctl") else {
+                return ExtraSteps(before: before)
+            }
+            return ExtraSteps(before: before, after: [self.namingAController(name, on: machine)])
+        }
         if let unresolved {
             before.append(.markedLine("\(self.placeholderAddress) \(unresolved)", in: machine.path("/etc/hosts")))
         }
@@ -48,6 +57,30 @@ package enum WorkerSteps {
             await self.interceptionObstacle(machine)
         }
         return ExtraSteps(before: before, after: [wait])
+    }
+
+    /// Without interception the placeholder leads nowhere. Only the running daemon knows a controller's InternalIP.
+    private static func namingAController(_ name: String, on machine: Machine) -> Step {
+        .task("let \(name) lead to a controller in /etc/hosts") {
+            let admin = AdminClient(socket: machine.adminSocket(of: .client))
+            let deadline: ContinuousClock.Instant = .now + .seconds(60)
+            while .now < deadline, NodeRoutes(try await admin.routes()).apiserver == nil {
+                try await Task.sleep(for: .milliseconds(200))
+            }
+            guard let apiserver = NodeRoutes(try await admin.routes()).apiserver else {
+                return .skipped("no server has named one")
+            }
+            let line: String = "\(apiserver.host) \(name)"
+            let isThere: Bool = try machine.text(at: "/etc/hosts")?.contains(line) ?? false
+            var executor = Executor(machine: machine, isDryRun: false, console: nil)
+            try await executor.run([.markedLine(line, in: machine.path("/etc/hosts"))])
+            return isThere ? .unchanged : .done
+        }
+    }
+
+    /// kubeadm names a Node after its host, which may be the name of another machine's Node.
+    package static func kubeadmAdvice(name: String, on machine: Machine) -> String {
+        "To make it a node, run kubeadm join " + (name == machine.hostName ? "as usual." : "with --node-name \(name).")
     }
 
     /// Returns what `NO_PROXY` needs, if this environment has a proxy and the machine is yet to become a Node.

@@ -17,6 +17,7 @@ package struct KernelFacts: Sendable {
 /// Decides whether a machine's kernel will do for what is about to be set up. Pure.
 struct KernelReview {
     private let existing: Installation
+    private let hasPodNetwork: Bool
     private let required: [KernelFeature]
     /// Without these, the worker does without interception.
     private let optional: [KernelFeature]
@@ -26,6 +27,7 @@ struct KernelReview {
     init(_ record: SetupRecord, over existing: Installation) {
         let needs = Self.needs(of: record, on: existing)
         self.existing = existing
+        self.hasPodNetwork = record.podNetwork != nil
         self.required = needs.required
         self.optional = needs.optional
         self.requiredBefore = existing.record.map { Self.needs(of: $0, on: existing).required } ?? []
@@ -37,7 +39,9 @@ struct KernelReview {
     func warnings(given facts: KernelFacts) throws(SetupError) -> [String] {
         let needed: [KernelFeature] = facts.missing.filter(self.required.contains)
         guard needed.isEmpty else {
-            let problem = "kernel lacks \(needed.list), which a Kubernetes \(self.existing.role.machine) needs"
+            let isForPods: Bool = self.hasPodNetwork && needed.allSatisfy(KernelFeature.diversion.contains)
+            let user: String = isForPods ? "the pod network" : "a Kubernetes \(self.existing.role.machine)"
+            let problem = "kernel lacks \(needed.list), which \(user) needs"
             let remedy: String = Self.remedy(for: needed, facts)
             // Files under another root may be meant for another machine.
             guard self.existing.machine.root.isEmpty, !needed.allSatisfy(self.requiredBefore.contains) else {

@@ -138,6 +138,7 @@ package struct SetupProcedure {
         guard let outlook else { return ExtraSteps() }
         return ExtraSteps(
             first: [move.announcement(to: outlook, confirm: self.console.askDuringStep)],
+            before: [move.remembering(on: self.existing.machine)],
             after: outlook.linked.isEmpty ? [] : [move.awaitReturn(of: outlook)])
     }
 

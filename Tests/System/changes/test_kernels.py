@@ -3,7 +3,7 @@
 import socket
 
 import pytest
-from tunnelkit import commands
+from tunnelkit import commands, kubeapi
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import TRANSFER_PORT, ask, connect, ruleset, run
 
@@ -23,10 +23,10 @@ READ_ONLY = ["unshare", "--mount", "sh", "-ec", 'for top in /etc /var; do mount 
 
 
 @pytest.fixture
-def without(world):
-    """Returns the arguments of env(1) that take a feature away."""
+def without(world, request):
+    """Returns the arguments of env(1) that take a feature away. Its parameter is the controller's IPv6 address."""
     world.api_host = "0.0.0.0"
-    world.host("c1", C1)
+    world.host("c1", C1, ipv6=getattr(request, "param", ""))
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init("c1")
     library = world.directory / "lean-kernel.so"
@@ -78,6 +78,32 @@ def test_the_node_network_does_without_interception(world, without, feature):
     assert finding.startswith("warning")
     assert f"the apiserver answers at {C1}:6443" in finding
     connect("w1", C1, 6443).shutdown(socket.SHUT_RDWR)
+
+
+def test_without_interception_the_endpoints_name_leads_to_a_controller(world, without):
+    name = "k8s-api.internal"
+    kubeconfig = f"clusters: [{{cluster: {{server: 'https://{name}:6443'}}}}]"
+    world.put(kubeapi.CONFIG_MAPS, {"metadata": {"name": "cluster-info"}, "data": {"kubeconfig": kubeconfig}})
+    w1 = world.machine("w1", "client")
+    w1.launcher += without("socket")
+    world.set_names({name: C1})
+    world.join("w1")
+    # What an earlier join has written, while the kernel had the module. Under --root, the resolver reads another file.
+    hosts = w1.root / "etc/hosts"
+    hosts.write_text(f"192.0.2.1 {name} # added by gotunnelctl\n")
+    world.set_names({name: "192.0.2.1"})
+    wait_for("doctor sees the fault", lambda: any(finding.startswith("fault") for finding in doctor(w1, "interception")))
+    world.set_names({name: C1})
+    world.must("w1", "join")
+    assert hosts.read_text() == f"{C1} {name} # added by gotunnelctl\n"
+
+
+@pytest.mark.parametrize("without", ["2001:db8::11"], indirect=True)
+def test_a_dual_stack_worker_without_policy_routing_for_ipv6_carries_ipv4(world, without):
+    world.machine("w1", "client").launcher += without("rules6")
+    world.join("w1")
+    world.wait_until_connected("w1", "c1")
+    assert "only IPv4 is carried here, because the kernel lacks policy routing (CONFIG_IPV6" in str(world["w1"].routes())
 
 
 def test_a_daemon_without_policy_routing_adds_no_route_and_removes_those_of_earlier_versions(world, without):

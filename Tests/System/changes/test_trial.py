@@ -61,6 +61,7 @@ def test_a_worker_whose_firewall_is_in_the_way(world, rule, failure):
     said = world.must("w1", *join)
     assert "is ready" in said
     assert "skipped" not in said
+    assert "run kubeadm join with --node-name w1." in said
     assert world.node("w1") in kubelet.read_text()
 
 
@@ -106,15 +107,27 @@ def test_a_controller_that_closes_its_kubelet_is_only_a_warning(world):
     assert warning.startswith(f"{C1}:10250 does not answer through gotunnel0")
 
 
+def test_a_worker_whose_firewall_keeps_the_overlay_in(world):
+    lay_out(world)
+    run("w1", "nft table ip other { chain out { type filter hook output priority 0 ; policy drop ; oif lo accept ; "
+              "ct state established,related accept ; tcp dport { 443, 6443, 17000 } accept ; udp dport 4789 accept ; } ; }")
+    command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
+    (warning,) = world["w1"].ctl(*command)["warnings"]
+    assert "the pods here are cut off" in warning
+    run("w1", "nft insert rule ip other out udp dport 4789 drop")
+    assert_not_ready(world.type("w1", *command), "of the nftables table ip other drops by default", "8472")
+
+
 @pytest.mark.long
 def test_the_trial_goes_on_for_as_long_as_wait_says(world):
     lay_out(world)
     command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
     filter_input("w1", "iifname gotunnel0 ct state new drop")
-    join = world.children.start("join", world["w1"].command(*command, "--wait", "30m"), may_end=True)
+    join = world.children.start("join", world["w1"].command(*command, "--wait", "30m", "--expose", 22), may_end=True)
     # Without the option, it gives up after 20 s.
     with pytest.raises(subprocess.TimeoutExpired):
         join.wait(35)
+    assert [exposure["name"] for exposure in world["w1"].status()["exposures"]] == ["ssh"]
     run("w1", "nft delete table ip other")
     assert join.wait(commands.TIMEOUT) == 0
 

@@ -221,4 +221,8 @@ def test_readdress_fails_while_its_workers_are_back_only_by_the_old_address(worl
         run("internet", f"nft table ip hoster {{ chain f {{ type filter hook forward priority 0 ; ip daddr {new} drop ; }} ; }}")
         failed = attempt(c1, "readdress", "--advertise", new)
         assert (failed.returncode, f"w1 cannot reach {new}:17000" in failed.stderr) == (69, True), failed
+        again = attempt(c1, "init", "--advertise", new)
+        assert (again.returncode, f"w1 cannot reach {new}:17000" in again.stderr) == (69, True), again
         c1.run("sh", "-c", failed.stderr.rpartition(" with ")[2], timeout=120)
+        assert not c1.ctl("init")["changed"]
+        assert not c1.path("/etc/gotunnel/server.moving").exists()

@@ -6,7 +6,7 @@ import Kubernetes
 /// it over. Pure.
 ///
 /// A machine is recognised by having one of the Node's addresses. If two machines have both the same name and, say, 192.168.1.10
-/// in different homes, the second one joins, and the node network then reports the clash of addresses.
+/// in different homes, the second one passes.
 struct NodeNameCheck {
     let name: String
     /// Whether a server has the name.
@@ -26,7 +26,8 @@ struct NodeNameCheck {
         }
         guard let node, !self.isLeftByWorker, !invitation.replaces else { return nil }
         return "\(self.name) is already the name of another machine's Node\(node.primaryAddress.map { ", at \($0)" } ?? ""); "
-            + "\(remedy). If that machine is gone, run kubectl delete node \(self.name) instead"
+            + "\(remedy). If this machine is that Node, use gotunnelctl invite \(self.name) --replace instead; "
+            + "if that machine is gone, kubectl delete node \(self.name)"
     }
 }
 

@@ -85,7 +85,8 @@ extension NodePlan {
             guard !self.localAddresses.contains(node) else {
                 // A reinstalled agent of k3s registers with the LAN address, and so looks like another Node.
                 let ownNode: String =
-                    self.facts.networks.has(node) ? "if that Node is this machine, repeat gotunnelctl join; otherwise " : ""
+                    self.facts.networks.has(node)
+                    ? "if that Node is this machine, repeat gotunnelctl join, and delete that Node if it remains; otherwise " : ""
                 let reason: String =
                     "it is this machine's own address or gateway, so connections there do not enter the tunnel; "
                     + "\(ownNode)renumber either network"

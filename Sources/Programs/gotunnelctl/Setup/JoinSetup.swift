@@ -77,7 +77,9 @@ struct JoinSetup {
                 }
             }
         }
-        return SetupChange(try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA), with: kubernetes, rescue: rescue)
+        // With --wait a trial can go on for half an hour, during which the operator may want to log in.
+        let extra: ExtraSteps = report.deadline > .now ? ExtraSteps(after: rescue) + kubernetes : kubernetes
+        return SetupChange(try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA), with: extra, rescue: rescue)
     }
 
     /// Adds the exposures, and says what is left to do.
@@ -98,7 +100,7 @@ struct JoinSetup {
         } else if case .worker = role, plan.record.nodeNetwork != nil {
             paragraphs.append("Then repeat this command, which gives the kubelet its node address.")
         } else if case .worker = role, plan.record.kubernetes, !existing.machine.isKubernetesNode {
-            paragraphs.append("To make it a node, run kubeadm join as usual.")
+            paragraphs.append(WorkerSteps.kubeadmAdvice(name: plan.record.name, on: existing.machine))
         }
         try report.finish(paragraphs)
     }

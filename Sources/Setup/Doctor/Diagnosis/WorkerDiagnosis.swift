@@ -42,6 +42,14 @@ enum WorkerDiagnosis {
     /// Only the controllers' own addresses can answer then, and one is enough.
     private static func withoutInterception(_ routes: [(RouteRow, TLSOutcome)], lacking modules: [String]) -> Finding {
         let answering: [String] = routes.compactMap { if case .connected = $0.1 { $0.0.destination } else { nil } }
+        // A name is the control plane endpoint, which the kubelet dials.
+        if let name = routes.map(\.0.destination).first(where: { HostPort($0)?.address == nil && !answering.contains($0) }) {
+            return Finding(
+                .interception, .fault, about: name, "does not answer, and the kernel lacks \(modules.joined(separator: " and "))",
+                remedy:
+                    "install what is missing, or give that name a controller's InternalIP in /etc/hosts, as gotunnelctl join does"
+            )
+        }
         let reach: String = answering.isEmpty ? "at none of its addresses" : "at \(answering.joined(separator: ", "))"
         return Finding(
             .interception, answering.isEmpty ? .fault : .warning,

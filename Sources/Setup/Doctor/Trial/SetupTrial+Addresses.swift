@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import Glibc
 import Provisioning
 import Support
 
@@ -25,7 +26,10 @@ extension SetupTrial {
             }
             return .unasked("there are too many workers")
         }
-        return trial.result(of: Array(zip(workers, verdicts)))
+        let result: Result = trial.result(of: Array(zip(workers, verdicts)))
+        if case .failed = result { return result }
+        unlink(self.machine.pendingMove)
+        return result
     }
 }
 
@@ -70,7 +74,7 @@ struct AddressTrial: Sendable {
         if let (names, reason) = list({ if case .stranded(let reason) = $0 { reason } else { nil } }) {
             return .failed(
                 "\(names) cannot reach \(addresses) (\(reason)), and would be cut off from this controller without its old address; "
-                    + "keep that, and open or forward the new port")
+                    + "keep that, and open or forward the new port, or advertise both")
         }
         if let (names, reason) = list({ if case .unreached(let reason) = $0 { reason } else { nil } }) {
             return .doubtful(
@@ -88,14 +92,15 @@ struct AddressTrial: Sendable {
 
 extension AddressTrial {
     /// Nil for a new controller, and for one that keeps its addresses unless `isWanted`. Then all of them count as new.
-    init?(from earlier: SetupRecord?, to record: SetupRecord, evenIfUnchanged isWanted: Bool) {
+    /// - Parameter before: the addresses from which it has moved without a trial that passed.
+    init?(from earlier: SetupRecord?, to record: SetupRecord, before: [String], evenIfUnchanged isWanted: Bool) {
         func advertised(_ record: SetupRecord?) -> [String]? {
             // Options that do not parse have never set a controller up.
             record?.controller.flatMap { try? ControllerAddresses($0) }?.advertise.map(\.description)
         }
         guard let old = advertised(earlier), let all = advertised(record), isWanted || Set(old) != Set(all) else { return nil }
         let added: [String] = all.filter { !old.contains($0) }
-        let givenUp: [String] = old.filter { !all.contains($0) }
+        let givenUp: [String] = (old + before).filter { !all.contains($0) }
         // Where an address goes, any that stays will do too.
         self.init(new: added.isEmpty || !givenUp.isEmpty ? all : added, givenUp: givenUp)
     }

@@ -1,7 +1,10 @@
 import Addresses
 import AdminModel
 import Enrolment
+import Glibc
 import Kubernetes
+import NIOCore
+import NodeNetwork
 import Settings
 import Support
 
@@ -14,6 +17,13 @@ extension SetupTrial {
     func tryDevice() async throws -> Result {
         let targets: [IPAddress] = Array(try await self.deviceTargets().prefix(Self.targetLimit))
         let hasWorkersAsTargets: Bool = self.role == .server || self.record.nodeIP != nil
+        if !hasWorkersAsTargets, let first = targets.first, let source = try await self.ownKubelet()?.address,
+            targets.allSatisfy({ Self.stopsEveryOverlay(from: source, to: $0) })
+        {
+            return .failed(
+                "this machine's firewall lets no overlay's packet leave for \(first); let it pass what leaves by "
+                    + NodeNetworkSettings.interface, Lead(kind: .dns, address: first, port: AdmittedTraffic.overlayPorts[0]))
+        }
         // An intercepted connection is accepted on this machine, and never enters the device.
         let intercepted: [HostPort] = try await self.admin.routes().filter { $0.kind == .intercept && $0.via != .tunnel }
             .compactMap { HostPort($0.destination) }
@@ -76,6 +86,22 @@ extension SetupTrial {
         return DeviceTrial(target: targets[0], silence: silence, echo: await echo).result(for: self.need)
     }
 
+    /// An overlay answers nothing, but the kernel tells a sender that a rule of this machine has dropped its packet.
+    private static func stopsEveryOverlay(from source: IPAddress, to address: IPAddress) -> Bool {
+        func isStopped(_ type: __socket_type, _ transport: Int, port: Int) -> Bool {
+            guard let own = try? SocketAddress(ipAddress: "\(source)", port: 0),
+                let target = try? SocketAddress(ipAddress: "\(address)", port: port)
+            else { return false }
+            let descriptor: CInt = socket(AF_INET, CInt(type.rawValue | SOCK_CLOEXEC.rawValue), CInt(transport))
+            guard descriptor >= 0 else { return false }
+            defer { close(descriptor) }
+            return own.withSockAddr { bind(descriptor, $0, socklen_t($1)) == 0 }
+                && target.withSockAddr { sendto(descriptor, "", 0, 0, $0, socklen_t($1)) < 0 && errno == EPERM }
+        }
+        return AdmittedTraffic.overlayPorts.allSatisfy { isStopped(SOCK_DGRAM, IPPROTO_UDP, port: $0) }
+            && isStopped(SOCK_RAW, IPPROTO_IPIP, port: 0)
+    }
+
     private var need: DeviceTrial.Need { self.role == .server ? .connection : self.record.nodeIP == nil ? .nothing : .anyAnswer }
 }
 
@@ -116,9 +142,13 @@ struct DeviceTrial {
                 "\(problem); look for a firewall rule, here or there, that drops what arrives on that interface",
                 Lead(to: self.target))
         }
-        let untried: String = isEchoed ? "" : " It answers no ping either, so no full-sized packet was tried."
+        guard isEchoed else {
+            return .doubtful(
+                "\(problem), and neither does a ping, so no full-sized packet was tried. If that machine's firewall also drops the "
+                    + "overlay's packets, the pods here are cut off; let it admit what arrives on \(device).")
+        }
         return .doubtful(
             "\(problem). A Node does not need that, but a pod here that reads kubelets, such as metrics-server, does. For that, admit "
-                + "the port in that machine's firewall.\(untried)")
+                + "the port in that machine's firewall.")
     }
 }

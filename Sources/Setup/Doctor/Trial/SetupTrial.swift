@@ -74,7 +74,10 @@ package struct SetupTrial: Sendable {
         let isWorker: Bool = self.role == .client && self.record.nodeIP == nil
         var steps: [Step] = []
         if self.role == .server { steps.append(self.step("see that the other controllers can dial this one", self.tryPeers)) }
-        if let trial = AddressTrial(from: self.earlierRecord, to: self.record, evenIfUnchanged: scope == .links) {
+        let pending: [String]? = self.machine.addressesBeforeMove
+        if let trial = AddressTrial(
+            from: self.earlierRecord, to: self.record, before: pending ?? [], evenIfUnchanged: scope == .links || pending != nil)
+        {
             steps.append(self.step("have the workers try this controller's address") { try await self.tryAddresses(trial) })
         }
         if self.role == .client { steps.append(self.step("try the links to the controllers", self.tryRedundancy)) }

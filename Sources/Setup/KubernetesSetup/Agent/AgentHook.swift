@@ -31,8 +31,12 @@ package struct AgentHook: Sendable {
     /// Returns no step if the drop-in is as it should be.
     func steps(for unit: String, address: NodeIP, name: String?) throws -> [Step] {
         let path = "\(Self.units)/\(unit).service.d/\(Self.fileName)"
-        // Without /proc, systemd looks for it in its own search path.
-        let program: String = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? "gotunnelctl"
+        // The drop-in runs as root, and this process may come from an archive that a user has unpacked. Without /proc, systemd looks
+        // in its own search path.
+        let installed: String? = ["/usr/local/bin/gotunnelctl", "/usr/bin/gotunnelctl"].first(where: self.machine.hasFile)
+        let program: String =
+            installed.map { self.machine.path($0) }
+            ?? (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? "gotunnelctl"
         var words: [String] = ["-\(program)", Self.command, self.distribution.rawValue, "--node-ip", "\(address)"]
         if let name { words += ["--node-name", name] }
         if !self.machine.root.isEmpty { words += ["--root", self.machine.root] }

@@ -224,7 +224,9 @@ package struct NodeNetworkSteps: Sendable {
             ]
         } else {
             report.paragraphs = ["Its node address is \(address)."]
-            if !self.machine.isKubernetesNode { report.paragraphs[0] += " To make it a node, run kubeadm join as usual." }
+            if !self.machine.isKubernetesNode {
+                report.paragraphs[0] += " " + WorkerSteps.kubeadmAdvice(name: name, on: self.machine)
+            }
         }
         return report
     }

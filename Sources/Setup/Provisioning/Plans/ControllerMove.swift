@@ -26,6 +26,13 @@ package struct ControllerMove: Sendable {
         self.admin = AdminClient(socket: existing.machine.adminSocket(of: .server))
     }
 
+    /// The record is about to lose the old addresses, but a repeated command must still fail if a worker reaches only those.
+    package func remembering(on machine: Machine) -> Step {
+        let addresses: Set<String> = Set((machine.addressesBeforeMove ?? []) + self.from.advertise.map(\.description))
+        return .file(
+            machine.pendingMove, contents: addresses.sorted().map { "\($0)\n" }.joined(), mode: 0o644, ifDifferent: .replace)
+    }
+
     /// The command that undoes it. The workers still know the old address, so it need not ask about those that are offline.
     package var wayBack: String {
         var options: [(name: String, value: HostPort)] = self.from.advertise.map { ("advertise", $0) }

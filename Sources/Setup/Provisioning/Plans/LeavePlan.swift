@@ -133,6 +133,7 @@ package struct LeavePlan: Sendable {
             steps.append(.remove(path))
         }
         if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }
+        if role == .server, machine.addressesBeforeMove != nil { steps.append(.remove(machine.pendingMove)) }
         // Last, so that an interrupted run can be repeated.
         return steps + [.remove(machine.record(of: role))]
     }

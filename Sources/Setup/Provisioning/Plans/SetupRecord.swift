@@ -2,6 +2,7 @@ import Addresses
 import FoundationEssentials
 import Identity
 import Settings
+import Support
 
 /// What `init` or `join` has set up. It tells their files from the operator's, and lets a second run do without the servers.
 package struct SetupRecord: Codable, Sendable, Equatable {
@@ -127,6 +128,12 @@ extension Machine {
 
     /// Holds a join's token from before the request until the machine is set up.
     package func pendingJoin(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).joining" }
+
+    /// Has a controller's earlier addresses, one on each line, until the workers have tried the new ones.
+    package var pendingMove: String { "\(configurationDirectory)/\(baseName(of: .server)).moving" }
+
+    /// Nil unless a move is pending.
+    package var addressesBeforeMove: [String]? { SmallFile.text(at: pendingMove)?.split(separator: "\n").map(String.init) }
 }
 
 extension EtcdProfile.File {
