@@ -7,12 +7,12 @@ from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run
 from labkit.overlay import Overlay
 
 from . import node_network, pod_network, without_kubeadm
-from .labs import K3S, KUBECONFIG
+from .labs import K3S, K3S_INSTALLER, KUBECONFIG
 
 
 def bring_up(lab):
     lab.boot()
-    if lab == K3S:
+    if lab in (K3S, K3S_INSTALLER):
         _set_up_k3s(lab)
         return
     if lab.is_dual_stack:

@@ -10,11 +10,13 @@ from .lab import DIRECTORY, Lab, given_programs, host_path, kubectl, manifest, r
 from .overlay import service_account
 
 DNS = "10.96.0.10"
-UNIT = """[Unit]
+URL = "https://10.0.0.11:6443"
+PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/usr/lib/cni"
+UNIT = f"""[Unit]
 After=containerd.service
 [Service]
-Environment=PATH=/usr/local/bin:/usr/sbin:/usr/bin:/usr/lib/cni
-ExecStart=/usr/local/bin/k3s {role}
+Environment=PATH={PATH}
+ExecStart=/usr/local/bin/k3s {{role}}
 Delegate=yes
 KillMode=process
 TasksMax=infinity
@@ -71,9 +73,13 @@ class K3s:
         kubectl("wait", "--for=condition=Ready", "node", "--all", "--timeout=170s")
 
 
-def _start(host: str, role: str, unit: str, settings: dict[str, object]) -> None:
+def _configure(host: str, settings: dict[str, object]) -> None:
     run(host, "mkdir", "-p", "/etc/rancher/k3s")
     host_path(host, "/etc/rancher/k3s/config.yaml").write_text(json.dumps(COMMON | settings))
+
+
+def _start(host: str, role: str, unit: str, settings: dict[str, object]) -> None:
+    _configure(host, settings)
     host_path(host, f"/etc/systemd/system/{unit}.service").write_text(UNIT.format(role=role))
     run(host, "systemctl", "start", unit)
     wait_for(f"{host} is a Node", lambda: kubectl("get", "node", host))
@@ -88,7 +94,36 @@ def start_servers(lab: Lab) -> None:
 
 def start_agent(host: str) -> None:
     """Its address, name and interface are left to the file of `gotunnelctl join`."""
-    _start(host, "agent", "k3s-agent", {"server": "https://10.0.0.11:6443"})
+    _start(host, "agent", "k3s-agent", {"server": URL})
+
+
+def install_agent(host: str) -> None:
+    """By k3s's own install.sh, which writes the unit and the uninstall script. The program is in place, as without internet."""
+    installer = given_programs("KUBELAB_K3S", "install.sh") / "install.sh"
+    _configure(host, {})
+    host_path(host, "/etc/default/k3s-agent").write_text(f"PATH={PATH}\n")
+    run(host, "ln", "-sf", str(DIRECTORY / "k3s"), "/usr/local/bin/k3s")
+    run(host, "env", "INSTALL_K3S_SKIP_DOWNLOAD=true", f"K3S_URL={URL}", f"K3S_TOKEN={COMMON['token']}", "sh", "-s",
+        stdin=installer.read_text())
+
+
+def uninstall_agent(host: str) -> None:
+    """By the script that install.sh has written. All that it deletes, unmounts or kills is private to the host: see host-init."""
+    run(host, "/usr/local/bin/k3s-agent-uninstall.sh")
+    _reset_containerd(host)
+
+
+def follow_pod_cidr(host: str) -> None:
+    """For an agent that has become another Node. k3s's own CNI configuration would follow by itself."""
+    run(host, "systemctl", "stop", "k3s-agent")
+    _reset_containerd(host)
+    shell(host, "ip link delete cni0 || true; systemctl start k3s-agent")
+
+
+def _reset_containerd(host: str) -> None:
+    """Unlike the one that is built into k3s, the lab's outlasts the agent, with its containers and the first podCIDR."""
+    shell(host, "for task in $(ctr -n k8s.io task ls -q); do ctr -n k8s.io task kill -s KILL $task || true; done")
+    shell(host, "rm -f /etc/cni/net.d/*.conflist; systemctl restart containerd")
 
 
 def _coredns() -> list[dict[str, Any]]:
