@@ -176,7 +176,7 @@ ROTATION = [
     Suite("system-long", "the slow tests of the suites in namespaces", DEBUG, 1200, [
         taking(minutes, as_root(system(f"{folder} -m long"), Load.WAITING, folder))
         for folder, minutes in {
-            "paths": 10, "path_choice": 4, "node_network": 2, "remote": 6, "clusters": 2, "changes": 8, "diagnosis": 3}.items()
+            "paths": 10, "path_choice": 4, "node_network": 2, "remote": 9, "clusters": 2, "changes": 10, "diagnosis": 3}.items()
     ]),
     Suite("hosts-new", "generated hosts and clusters that no run has had", DEBUG, 1800, [
         taking(5, as_root(with_new_seeds(12, system(GENERATED["hosts"])), Load.WAITING, "hosts")),
