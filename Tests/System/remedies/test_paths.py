@@ -22,6 +22,7 @@ SYMPTOMS = [
     SLOW,
     r"quorum .*if running, run gotunnelctl doctor there",
     r"quorum .*no leader, although",
+    r"(quorum|redundancy).* depends on ",
     r"workers .*offline: w1; .*start each that is off",
     r"daemon : not ready: [^;]*; $",
 ]
