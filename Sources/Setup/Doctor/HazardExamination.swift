@@ -47,15 +47,22 @@ struct HazardExamination: Sendable {
         guard let access = await KubeletAccess(self.existing) else {
             return [Finding(.kubelet, .skipped, "the way through the apiserver needs an administrator's kubeconfig")]
         }
-        let failures: [Finding?] = await names.concurrentMap(width: 4) { name in
-            await access.failure(toReach: name).map {
+        let deadline: ContinuousClock.Instant = .now + self.timeout * 12
+        let tried: [(name: String, failure: String?)] = await names.concurrentMap(width: 4) { name -> (String, String?)? in
+            .now < deadline ? (name, await access.failure(toReach: name)) : nil
+        }.compactMap(\.self)
+        let failures: [Finding] = tried.compactMap { name, failure in
+            failure.map {
                 Finding(
                     .kubelet, .fault, about: name, "answers this machine, but not the apiserver: \($0)",
                     remedy: "look at the apiserver's proxy, its egress selector and its --kubelet-* flags")
             }
         }
-        return failures.compactMap(\.self).limited()
-            .orIfEmpty(Finding(.kubelet, .ok, "the apiserver reaches the kubelet of \(PrintableText.list(names, limit: 5))"))
+        let passed = Finding(.kubelet, .ok, "the apiserver reaches the kubelet of \(PrintableText.list(tried.map(\.name), limit: 5))")
+        let rest = Finding(
+            .kubelet, .skipped, "time ran out before the apiserver called \(counted(names.count - tried.count, "kubelet"))",
+            remedy: "raise --timeout")
+        return failures.limited().orIfEmpty(passed) + (tried.count < names.count ? [rest] : [])
     }
 
     func workerFindings(_ daemon: DaemonFacts) async -> [Finding] {

@@ -25,6 +25,10 @@ def risks(world, name):
     return {finding.get("subject"): finding["message"] for finding in row["findings"]}
 
 
+def faults(section):
+    return [check["check"] for check in section["checks"] if check["status"] == "fault"]
+
+
 @pytest.mark.needs("cc")
 def test_a_worker_reports_what_would_keep_it_from_returning(world):
     world.set_names({"control.example.org": "203.0.113.11"})
@@ -43,7 +47,8 @@ def test_a_worker_reports_what_would_keep_it_from_returning(world):
         (state / "filler").write_bytes(bytes(1_500_000))
         world.set_names({})
 
-        world.wait("all four are reported", lambda: set(risks(world, "w1")) == {"configuration", "state_dir", "dns", "clock"}, 120)
+        expected = {"configuration", "state_dir", "dns", "clock"}
+        world.wait("all four are reported", lambda: set(risks(world, "w1")) == expected, timeout=120)
         found = risks(world, "w1")
         assert f"{mistake.name}, line 1" in found["configuration"] and "Sw0rdfish" not in json.dumps(found)
         assert found["clock"].startswith("is 10m00s behind c1's")
@@ -66,7 +71,7 @@ def test_doctor_asks_every_machine_or_says_why_not(world):
     world["w1"].drop_in("log_level: loud")
     own, worker = sections(world["c1"], "--nodes")
     assert own["left_out"] == ["w3"]
-    assert (worker["name"], [check["check"] for check in worker["checks"] if check["status"] == "fault"]) == ("w1", ["configuration"])
+    assert (worker["name"], faults(worker)) == ("w1", ["configuration"])
     assert "will not start again until gotunnelctl config check passes" in worker["checks"][0]["remedy"]
 
 
@@ -81,8 +86,7 @@ def test_a_machine_with_both_daemons_gives_two_diagnoses(world):
     world.wait("both are listed", lambda: [row["state"] for row in world["c1"].ctl("nodes", "c2")] == ["online"] * 2)
     server.drop_in("log_level: loud")
     for option in "--nodes", "c2":
-        at_fault = [part["role"] for part in sections(world["c1"], option) if any(line["status"] == "fault" for line in part["checks"])]
-        assert at_fault == ["server"]
+        assert [section["role"] for section in sections(world["c1"], option) if faults(section)] == ["server"]
 
 
 def test_a_token_in_the_environment_is_no_fault(world):

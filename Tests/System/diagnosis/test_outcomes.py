@@ -12,6 +12,8 @@ from enum import Enum
 
 import pytest
 
+from support.terminal import screen
+
 from .faults import KINDS, LIMITS
 from .installation import CONTROLLERS, COREDNS, PATIENCE, installation
 from .machine import FIREWALLS
@@ -140,6 +142,14 @@ def test_the_daemons_have_only_what_their_units_grant(bench, name):
     status = machine.shell(f"cat /proc/$(systemctl show --value --property=MainPID {machine.unit})/status")
     fields = dict(line.split()[:2] for line in status.splitlines() if len(line.split()) > 1)
     assert (fields["Uid:"], fields["CapEff:"], fields["Seccomp:"]) == (machine.shell("id -u gotunnel").strip(), NET_ADMIN, "2")
+
+
+def test_a_healthy_report_on_all_machines_fits_the_screen(bench):
+    site = bench.healthy_site()
+    assert lasting_complaints(Operator(site, "c1")) == []
+    text = screen(site["c1"].sandbox.command("gotunnelctl", "doctor", "--nodes"))
+    print(text)
+    assert "0 faults, 0 warnings" in text and "left out" not in text
 
 
 def test_a_machine_that_is_off_has_lost_its_kernels_state(bench):

@@ -25,6 +25,7 @@ def world(programs):
             world.host(name, address)
         world.site("router", "198.51.100.11", w1="192.168.1.11", w2="192.168.1.12")
         world.init("c1", "c2")
+        world.set_settings("redundancy: {workers: false, quorum: false}")
         world.put_node("plain", PLAIN)
         run("plain", f"ip route add 198.18.0.0/15 via {C1}")
         with world.cut("c2", "198.51.100.11"):

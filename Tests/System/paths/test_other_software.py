@@ -93,7 +93,7 @@ def test_doctor_names_a_hidden_router_and_a_silent_node(world):
     wait_for("w1 knows the Node", lambda: any(row["destination"] == "10.0.0.21" for row in world["w1"].routes()))
     (line,) = problems()
     assert line.startswith("warning Node 10.0.0.21: does not answer")
-    assert "--node-ip 10.0.0.21" in line
+    assert "run gotunnelctl nodes on a controller" in line
     run("w1", "ip link add vxlan.calico up type vxlan id 4096 dstport 4789", "ip address add 192.168.190.64/32 dev vxlan.calico",
         "ip route add 192.168.1.0/26 via 192.168.8.192 dev vxlan.calico onlink")
     assert any(line.startswith("fault router 192.168.1.1: the route 192.168.1.0/26 on vxlan.calico") for line in problems())

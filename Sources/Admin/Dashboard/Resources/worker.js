@@ -67,10 +67,16 @@ function tiles(row) {
 function links(row) {
   return table([
     { title: "Controller", style: "name", isPlain: true, cell: ({ server }) => server },
-    { title: "State", isPlain: true, cell: ({ linked, forwarded }) => badge(forwarded ? "forwarded" : linked ? "up" : "waiting") },
+    { title: "State", isPlain: true, cell: (entry) => badge(linkState(entry)) },
     { title: "Round trip", style: "number", cell: (entry) => (entry.linked ? roundTrip(entry.rtt_seconds) : "") },
     { title: "Streams", style: "number", cell: (entry) => (entry.streams === undefined ? "" : count(entry.streams)) },
   ], row.links, "No links.");
+}
+
+/** @param {import("./api.js").WorkerLink} entry */
+function linkState({ linked, forwarded }) {
+  if (!linked) return "waiting";
+  return forwarded ? "forwarded" : "up";
 }
 
 /** @param {import("./api.js").Finding[]} rows */
