@@ -72,7 +72,8 @@ package final class PodInterception: Sendable {
         }
     }
 
-    /// The previous process's rules stay until the routes arrive. If the host has moved into their ranges, they never would.
+    /// The previous process's rules stay until the servers send the pod routes. If the machine has since moved into one of their
+    /// ranges, say to a LAN at 10.42.1.0/24, those rules would keep it from reaching a server, so they are removed.
     private func dropHarmfulRules(_ enforcer: RuleEnforcer, host: HostNetworks) {
         let routing = PolicyRouting(enforcer.settings, hasIPv6: enforcer.hasIPv6)
         // Routes that cannot be listed cannot be removed either.

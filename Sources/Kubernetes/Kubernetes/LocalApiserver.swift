@@ -1,6 +1,9 @@
 import Addresses
 
-/// Where an apiserver of this machine may be once it no longer answers at its configured address, as after `--bind-address`. Pure.
+/// Guesses where this machine's apiserver is once it no longer answers at its configured address. Pure.
+///
+/// After `--bind-address=10.0.0.11`, 127.0.0.1:6443 is closed, so the machine's other addresses are tried at that port. A wrong
+/// candidate only costs a connection attempt, because the caller takes none without the cluster's certificate.
 struct LocalApiserver {
     /// This machine's addresses.
     let own: [IPAddress]

@@ -85,8 +85,15 @@ package struct HostNetworks: Sendable, Equatable {
         }
     }
 
-    /// The next hops that are routers of this host. An overlay's are not: it routes another Node's pods through an address among
-    /// those pods, or through that Node, either `onlink` on its own device or on the node network's `device`.
+    /// Guesses which of a route's next hops are this machine's routers. Packets for a router are never diverted, so a CNI's next
+    /// hop must not count: it may be a Node. These are taken for a CNI's:
+    ///
+    /// - one inside the route's own range, as in flannel's `10.42.1.0/24 via 10.42.1.0`;
+    /// - one that is `onlink`, as in Calico's `10.42.1.0/26 via 10.0.0.11 dev tunl0 onlink`;
+    /// - any on the node network's `device`.
+    ///
+    /// The first two do not apply to a default route. A real router in `10.8.0.0/16 via 10.8.0.1` is missed. If its interface is
+    /// named like a container bridge, the network behind it then counts as containers.
     package static func gateways(of route: Route, device: UInt32?) -> [IPAddress] {
         guard device == nil || route.interface != device else { return [] }
         guard route.destination.length > 1 else { return route.gateways }

@@ -2,7 +2,9 @@ import Settings
 
 /// The one table of the names that CNIs and container runtimes give their interfaces. Pure.
 ///
-/// Names decide, because an address does not show a pod: the default pools of Calico and Cilium contain most LANs.
+/// Names decide, because an address does not show a pod: Calico's default pool 192.168.0.0/16 and Cilium's 10.0.0.0/8 contain
+/// most LANs. If a name misleads, as when `virbr1` has a port in the office's LAN and no router, the machines there may enter the
+/// cluster until `kubernetes.interfaces` lists it as `outside`. `InterfaceRoles` judges the names that are missing here.
 package struct KnownInterface: Sendable, Equatable {
     package enum Purpose: Sendable {
         /// The interface leads only to this Node's pods, or holds the addresses of Services.

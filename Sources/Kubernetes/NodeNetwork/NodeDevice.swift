@@ -148,7 +148,8 @@ package final class NodeDevice: Sendable {
         self.update(\.fallback, to: usesLAN ? .inUse(except: directPeers.sorted()) : .onStandby)
     }
 
-    /// Call when a server has answered a dial. Only that shows where a route leads.
+    /// Call when a server has answered a dial. An answer from a private address shows that the route there leads into the
+    /// controllers' network; see `LearnedState.provenDefaultRoute`.
     package func noteLink(to address: IPAddress) {
         guard address.isPrivate else { return }
         self.state.withLock { _ = $0.newLinks.insert(address) }

@@ -38,7 +38,8 @@ struct Journey {
     /// The packets that have matched at the start of a hook. That checkpoint's name comes only with its last event.
     private var labels: [UInt32: TraceRules.Label] = [:]
     private var positions: [UInt32: Position] = [:]
-    /// A packet gets another id when it is wrapped or unwrapped. Repeated packets share a fate, so the latest event tells it.
+    /// For each leg, the position of the latest event. Ids do not serve here, because a packet gets another one when an overlay
+    /// wraps or unwraps it. Repetitions of a packet fare alike, so the latest stands for all.
     private var latest: [TraceReport.Leg: Position] = [:]
     private var drops: [TraceReport.Leg: (Position, Fate)] = [:]
     /// The packets that stayed in a table of iptables-legacy, and whose ids later ones have taken.

@@ -2,7 +2,8 @@ import Netlink
 
 /// Finds the rule of iptables-legacy that has dropped a probe, by the counters before and after it. Pure.
 enum LegacySuspects {
-    /// All that may have: other traffic raises counters too, and nothing tells it from the probe's. None if the table has changed.
+    /// Returns every rule that matches the probe and has counted at least the lost packets and bytes. Other traffic raises
+    /// counters too, so a busy `-j DROP` may be named beside the guilty rule. Empty if the table has changed in between.
     /// - Parameter packet: one of the `packets` that were lost.
     static func among(
         _ before: [LegacyTable.Drop], _ after: [LegacyTable.Drop], in hook: Ruleset.Chain.Hook, losing packet: TraceEvent.Packet,

@@ -97,7 +97,8 @@ struct ObstacleText {
         self.end.isWrapped && self.packet.destinationPort != 0 ? ("\(self.packet.source)", self.packet.destinationPort) : nil
     }
 
-    /// By the names of Calico, of kube-router and so k3s, and of kube-network-policies.
+    /// Guesses from the name of a chain or table whether it is Calico's, kube-router's (and so k3s's) or kube-network-policies'.
+    /// Only the advice depends on that.
     static func enforcesNetworkPolicies(_ chainOrTable: String) -> Bool {
         ["cali", "KUBE-POD-FW", "KUBE-NWPLCY", "kube-network-policies"].contains(where: chainOrTable.hasPrefix)
     }

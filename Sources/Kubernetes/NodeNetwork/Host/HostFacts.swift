@@ -89,7 +89,9 @@ struct HostFacts: Sendable, Equatable {
             + self.otherRules.overlayInterfaces
     }
 
-    /// While the uplink is down, the last answers stay. Otherwise packets would take another way for a moment when it returns.
+    /// While the machine is offline, keeps the routes and routers that it had before. Otherwise a Node that it reaches by
+    /// `10.0.0.0/24 via 192.168.1.2` would seem to have lost that route, and packets would take another way for a moment when it
+    /// returns.
     func remembering(_ earlier: HostFacts?) -> HostFacts {
         guard let earlier, earlier.connectivity != .neverOnline, self.connectivity != .online else { return self }
         return HostFacts(

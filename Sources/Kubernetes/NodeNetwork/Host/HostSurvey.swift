@@ -79,7 +79,9 @@ struct HostSurvey {
 
     private func names(of interfaces: [UInt32]) -> [String] { Set(interfaces.compactMap { self.interfaceNames[$0] }).sorted() }
 
-    /// A table may serve only some sources or marks, or come behind a VPN's default route. The kernel knows.
+    /// Whether packets really take the route. Its table may serve only some sources or marks, or come behind a VPN's default
+    /// route, so the kernel is asked for one address that the route covers. If that lookup ends at a default route, the route
+    /// does not count.
     private func isInEffect(_ route: Route) throws(KernelError) -> Bool {
         guard !route.destination.isDefault else { return true }
         if self.names(of: route.exits).contains(where: KnownInterface.leadsToPods) { return route.table == Route.mainTable }
@@ -107,8 +109,12 @@ struct HostSurvey {
             hasRivalForDeviceMark: rules.contains { $0.isRival(for: self.input.deviceMark, tables) })
     }
 
-    /// Whether a table with these destinations leads to Nodes, as that of kube-router does for the replies of pods. Those must take
-    /// its overlay: in the device they would have a pod's address. A VPN's or an uplink's table has a default route instead.
+    /// Guesses whether a routing table with these destinations is a CNI's way to other Nodes: it has a route to a single Node,
+    /// and no default route, which a VPN's or a second provider's table would have.
+    ///
+    /// kube-router has `from 10.42.1.0/24 lookup 77`, and there a route to the Node 10.0.0.11 by its IPIP device. The pods'
+    /// replies must take that route, because in `gotunnel0` they would have a pod's address. If the table is another program's,
+    /// that rule's sources skip the node network's routes to Nodes, and its interfaces may get the role `pods`.
     static func isOverlay(_ destinations: [CIDR], among nodes: RangeSet) -> Bool {
         !destinations.contains(where: \.isDefault) && destinations.contains { $0 == CIDR($0.network) && nodes.overlaps($0) }
     }
@@ -118,7 +124,8 @@ struct HostSurvey {
         return try Route.isBlocked(family.anyOnTheInternet, Route.Flow()) ? .blocked : .missing
     }
 
-    /// A server's name may not be resolved yet.
+    /// Whether the machine counts as online without a route to any known address of a server. A server's name may not be resolved
+    /// yet, so a route to the internet is enough. For a worker with `hasOtherWay`, so is an address in any LAN.
     private func mayLinkOtherwise() throws(KernelError) -> Bool {
         guard !self.input.isController else { return true }
         if self.input.links.hasOtherWay, self.lans != LANs() { return true }
@@ -128,7 +135,7 @@ struct HostSurvey {
         return false
     }
 
-    /// The roles follow from the survey, so only the names can count here.
+    /// Goes by the interfaces' names, because `InterfaceRoles` is made from this survey's result.
     private var lans: LANs { LANs(self.networks) { self.interfaceNames[$0].flatMap(KnownInterface.named) == nil } }
 
     private func ownRoute(to address: IPAddress, _ flow: Route.Flow) throws(KernelError) -> Route? {

@@ -4,7 +4,10 @@ import Settings
 
 /// The migration from before version 0.8.0, when a client let the machines on most of its interfaces into the cluster.
 ///
-/// The open interfaces get the role `lan` once, so that the upgrade cuts nothing off. No interface that was closed is opened.
+/// The interfaces that were open get the role `lan` once, so that the upgrade cuts nothing off. No interface that was closed is
+/// opened. A worker that reaches its servers by `eth0`, and has 192.168.50.1/24 and no router on `eth1`, goes on admitting the
+/// machines behind `eth1`. If those are strangers, they keep their access until `kubernetes.interfaces` lists `eth1` as
+/// `outside`.
 enum InheritedLANs {
     /// Blocks.
     static func find(_ input: NodeInput, _ facts: [HostFacts]) -> [String] {

@@ -13,13 +13,17 @@ struct InterfaceRoles: Sendable, Equatable {
         case cni(KnownInterface.Owner)
         /// `kubernetes.interfaces` lists it.
         case stated
-        /// A default route or a gateway is there. That outweighs the name of a container bridge: behind `docker0`, a VPN in a
-        /// container leads to other people's machines.
+        /// The interface has a default route or a gateway. That outweighs the name of a container bridge: with `10.8.0.0/16 via
+        /// 172.17.0.2 dev docker0`, a VPN in a container leads to other people's machines. If there are only containers after
+        /// all, they are kept out of the cluster until `kubernetes.interfaces` lists the bridge.
         case router
         case runtime(KnownInterface.Owner)
-        /// The interface has a part of this Node's pod range, as the bridge of an unknown CNI does.
+        /// The interface has a part of this Node's pod range, as the bridge of an unknown CNI does. `OwnPodRanges` makes that
+        /// guess.
         case podRange
-        /// The interface encapsulates for other Nodes, as the overlay of an unknown CNI does.
+        /// The interface encapsulates for other Nodes, as the overlay of an unknown CNI does: say, a VXLAN device that sends from
+        /// the node address 198.19.0.7. If it is another program's, the machines behind it count as pods and may enter the
+        /// cluster, until `kubernetes.interfaces` lists it as `outside`.
         case overlay
         /// See `InheritedLANs`.
         case inherited
@@ -30,7 +34,7 @@ struct InterfaceRoles: Sendable, Equatable {
     enum OwnNetwork: Sendable {
         case nobody
         case privateSources
-        /// Also those of 100.64.0.0/10.
+        /// Private sources, and those in 100.64.0.0/10, where VPNs such as Tailscale have their addresses.
         case vpn
     }
 
@@ -110,7 +114,8 @@ struct InterfaceRoles: Sendable, Equatable {
         self.matches = Self.matches(for: self.entries, stated: stated)
     }
 
-    /// The patterns come in the order of `classify`. Before them stands each interface to which they would give another role.
+    /// The patterns come in the order of `classify`. Before them stands, by its whole name, each interface to which they would
+    /// give the wrong role, such as a VPN's `tun-de`, which matches kube-router's `tun-*`.
     private static func matches(for entries: [Entry], stated: [Match]) -> [Match] {
         let ofCNIs: [Match] = KnownInterface.ofPods.map {
             Match(pattern: $0.pattern, role: .pods, mayLeadToOtherNodes: $0.purpose == .overlay)
@@ -146,8 +151,14 @@ struct InterfaceRoles: Sendable, Equatable {
 }
 
 extension InterfaceRoles.OwnNetwork {
-    /// A private address shows a private network, unless the interface has a public one too: at some hosters, all customers share
-    /// 192.168.128.0/17 on their public line. Without a router, an address in 100.64.0.0/10 is a VPN's, and not a carrier's.
+    /// Guesses from an interface's addresses whether the machines there belong to the cluster's own network.
+    ///
+    /// - 10.0.0.11 alone shows a private network, so private sources may route into the cluster.
+    /// - 192.168.130.5 beside 203.0.113.11 does not: at some hosters, all customers share 192.168.128.0/17 on their public line.
+    /// - 100.101.102.103 is a VPN's address if the interface has no router, and otherwise a carrier's.
+    ///
+    /// If the guess is too strict, the connections that other machines than Nodes route through this one are dropped. If it is
+    /// too generous, as in an office LAN with guests, those can reach pods and workers. `kubernetes.interfaces` corrects either.
     fileprivate init(_ addresses: [IPAddress], hasRouter: Bool) {
         if addresses.contains(where: \.isPublicIPv4) {
             self = .nobody

@@ -11,7 +11,8 @@ struct ListedPodPorts: Sendable {
         var takenSince: Instant?
     }
 
-    /// Only the daemon's running time counts. The limit serves a worker's neighbour that has the controller's address.
+    /// How long a port stays listed after its pod has gone, in the daemon's running time. There is a limit because a listed port
+    /// hides the same port of a machine in a worker's LAN that has the controller's address.
     static let memory: Duration = .seconds(86_400)
     /// The socket of a pod that is being deleted can look like the machine's own for a moment.
     static let takeOverTime: Duration = .seconds(10)

@@ -22,8 +22,12 @@ struct OwnPodRanges: Sendable, Equatable {
         return byAddress + routes.flatMap(\.interfaces)
     }
 
-    /// A podCIDR counts only if the machine is its gateway, as a CNI makes it, and has no wider network there. So with the podCIDR
-    /// 192.168.1.0/24, a bridge at 192.168.1.1/24 leads to pods, and a LAN at 192.168.1.10/24 does not.
+    /// Guesses which podCIDRs the CNI uses. One counts only if the machine has its first address, as a CNI's bridge does, and has
+    /// no wider network there. So with the podCIDR 192.168.1.0/24, a bridge at 192.168.1.1/24 leads to pods, and a LAN at
+    /// 192.168.1.10/24 does not.
+    ///
+    /// If the machine is itself the router 192.168.1.1 of such a LAN, the machines there count as pods and may enter the cluster.
+    /// If a CNI's bridge is missed, it is outside, and its pods are kept out. `kubernetes.interfaces` corrects either.
     private func podCIDRsInUse(on facts: HostFacts) -> [CIDR] {
         guard !facts.hasCNIWithOwnPools else { return [] }
         return self.podCIDRs.filter { range in

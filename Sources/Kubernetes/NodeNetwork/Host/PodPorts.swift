@@ -3,17 +3,19 @@ import Netlink
 
 /// Decides which of a machine's listening ports belong to its host-network pods. Pure.
 enum PodPorts {
-    /// Each costs a rule.
+    /// Each port costs a rule in nftables.
     static let limit: Int = 128
     /// etcd, the controller manager and the scheduler, in a cluster that runs them as ordinary pods.
     private static let controlPlane: Set<Int> = [2_379, 2_380, 2_381, 10_257, 10_259]
-    /// From here on, a UDP socket is a client's, and changes with every DNS query.
+    /// A UDP socket from this port on is taken for a client's, which changes with every DNS query. A pod that does serve there,
+    /// as WireGuard does at 51820, stays closed until `allow_ports` lists the port.
     private static let firstEphemeralPort: Int = 32_768
 
     /// Sorted.
     /// - Parameter addresses: those at which workers reach the machine.
     static func select(from sockets: [BoundSocket], at addresses: Set<IPAddress>, pods: Set<UInt64>) -> [TransportPort] {
-        // Or a pod would open a service of the machine by taking its port for IPv6, or at another address.
+        // A port that a program of the machine has stays closed. Otherwise a pod could open sshd's 0.0.0.0:22 to the workers by
+        // listening at that port for IPv6, or at another address.
         let closed: Set<Int> = Self.controlPlane.union(Self.ofMachine(among: sockets, at: addresses, pods: pods))
         let open: [TransportPort] = Self.reachable(sockets, at: addresses).filter {
             !closed.contains($0.port) && ($0.transport == .tcp || $0.port < Self.firstEphemeralPort)

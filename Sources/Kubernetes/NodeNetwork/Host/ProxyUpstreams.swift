@@ -1,11 +1,16 @@
 import Addresses
 import Netlink
 
-/// Finds where a proxy on the worker sends the links, such as the company's proxy behind cntlm. Pure.
+/// Guesses where a proxy on the worker sends the links, such as the company's proxy behind cntlm. Pure.
 ///
-/// No setting names that address, and `lan_hosts` may contain it. The proxy then waits for the tunnel, and the tunnel for the proxy.
-/// The sockets show that: there is no link, this daemon's request stays unanswered, and a connection that the proxy began at the
-/// same time waits, from the node address. An exemption sends packets in the clear, so a busy proxy must show that several times.
+/// Say that the worker dials through cntlm at 127.0.0.1:3128, which goes on to 10.0.0.80:8080. No setting of gotunnel names that
+/// address, and `lan_hosts` may contain it. The proxy then waits for the tunnel, and the tunnel for the proxy. The sockets show
+/// that: there is no link, this daemon's request stays unanswered, and a connection that the proxy began at the same time waits,
+/// from the node address.
+///
+/// If that connection was for another user of the proxy, the machine's connections to its address and port leave outside the
+/// tunnel until a link works without them. So a proxy that dials several destinations must show the pattern several times in a
+/// row.
 struct ProxyUpstreams: Sendable {
     /// Stands for a socket's process. User and cgroup are as close as ss(8) gets without reading other users' descriptors.
     private struct Owner: Equatable {
@@ -50,7 +55,7 @@ struct ProxyUpstreams: Sendable {
         }
         let candidates: [SocketEntry] = self.connectionsForWaitingRequests(among: sockets, proxy: proxy)
         let waiting: [SocketEntry] = candidates.filter { $0.state == .connecting }
-        // A connection that waits outside the tunnel explains the silence.
+        // If the proxy also waits for a connection outside the tunnel, that may be why the request has no answer.
         guard waiting.allSatisfy(isTunnelled) else {
             self.attempts = [:]
             return

@@ -16,7 +16,8 @@ struct GuardDrops: Sendable {
 
     mutating func update(_ counters: [Key: Int], now: Instant) { self.uncounted += self.recent.update(counters, now: now) }
 
-    /// Call after the kernel has got a new table and its routes. What was dropped between the two points to no fault.
+    /// Call after the kernel has got a new table and its routes. The guard drops a few packets while it has the table but not yet
+    /// the routes, and those are no fault to report.
     mutating func restart(from counters: [Key: Int]) {
         self.uncounted += counters.values.reduce(0, +)
         self.recent.restart(from: counters)

@@ -32,10 +32,16 @@ extension TunnelList {
 }
 
 extension NodePlan {
-    /// On a controller: its own network, in which it passes the workers' packets on to Nodes and `lan_hosts`.
+    /// On a controller: a guess at its own network, in which it may pass the workers' packets on to Nodes and LAN hosts
+    /// unencrypted.
     ///
-    /// The default route counts only if all controllers share a network. Suppose that c1 is at home and c2 in an office with the
-    /// listed host 10.0.0.50: c1's default route would take that address to the provider, unencrypted.
+    /// Specific routes count as `privateParts` says. The default route counts, for private addresses, only if all controllers
+    /// share a network. Suppose that c1 is at home and c2 in an office with the LAN host 10.0.0.50: c1's default route would take
+    /// that address to the provider, unencrypted.
+    ///
+    /// If the guess is too narrow, the guard drops the packets, `gotunnelctl routes` names the address, and a route such as
+    /// `10.0.0.0/16 via 10.0.1.1` mends it. If it is too wide, as for a lone controller at home with that LAN host, the packets
+    /// reach its router unencrypted.
     var privateNetwork: [ClearPath] {
         let others: [IPAddress] = self.assignment.controllers.filter { !self.localAddresses.contains($0) }
         // k3s may list a cloud controller at its public address too, which says nothing of its site.
@@ -44,14 +50,18 @@ extension NodePlan {
         return ClearPath.of(self.facts.routes) { route in
             guard route.destination.isDefault else { return self.privateParts(ofSpecific: route) }
             guard hasOneSite, self.isPrivateDefault(route) else { return [] }
-            // A stopped server beyond a router has no fallback route, so its machine could not answer.
+            // The other controllers are left out. Packets for one come this way when its server is stopped, and beyond a router
+            // it has no fallback route by which to answer the worker.
             return RangeSet(CIDR.privateRanges).intersection(route.destination).flatMap {
                 $0.subtracting(others.map { CIDR($0) })
             }
         }
     }
 
-    /// Returns the controllers' addresses at which an answer would show that the default route leads through a shared network.
+    /// Returns the controllers' addresses to dial in order to learn whether the default route leads through a shared network.
+    ///
+    /// In a cloud, only the default route may lead from 10.128.0.11/32 to the controller 10.128.0.12, just as from a controller
+    /// at home. An answer of the cluster's apiserver at that address tells the two cases apart.
     func worthDialling(among controllers: [IPAddress]) -> [IPAddress] {
         guard self.facts.routes.contains(where: self.isPrivateDefault) else { return [] }
         return self.distant(among: controllers).filter { $0.isPrivate && !self.localAddresses.contains($0) }
@@ -64,16 +74,22 @@ extension NodePlan {
         return controllers.filter { !near.contains($0) && !answered.contains($0) }
     }
 
+    /// What a specific route adds to the controller's network: its whole destination if it `isDeliberate`, else the private part.
     private func privateParts(ofSpecific route: HostFacts.OwnRoute) -> [CIDR] {
         self.isDeliberate(route) ? [route.destination] : RangeSet(CIDR.privateRanges).intersection(route.destination)
     }
 
+    /// Whether it is a default route that may lead into a private network: by an interface at 10.0.1.5, but not by one that has
+    /// only 203.0.113.11.
     private func isPrivateDefault(_ route: HostFacts.OwnRoute) -> Bool {
         route.destination.isDefault && !route.isNull && route.interfaces.allSatisfy(self.hasPrivateAddress)
     }
 
-    /// The private entries of `lan_hosts` to which a controller has no such way. It may have a virtual address itself, but its own
-    /// pods' address in a wider entry is no way to the hosts there.
+    /// The private entries of `lan_hosts` that lie wholly outside `privateNetwork`, so that this controller forwards nothing to
+    /// them.
+    ///
+    /// An entry for a single address that the controller has itself, such as the virtual address 10.0.0.100, is not distant. A
+    /// wider entry needs a route: having 10.42.0.1 on the pods' bridge is no way to the LAN hosts in 10.42.0.0/16.
     var distantLANHosts: [CIDR] {
         let network = RangeSet(self.privateNetwork.flatMap(\.destinations))
         return self.assignment.lanHosts.map(\.range).filter { range in
@@ -82,11 +98,15 @@ extension NodePlan {
         }
     }
 
-    /// Whether it is the route to a connected subnet, or one that the operator has made for a single machine. A wider one without
-    /// a gateway may also lead to a provider, as that of a PPP line does.
+    /// Guesses whether a route stays in the controller's own network even if its destination is public.
+    ///
+    /// That holds for a connected subnet, such as `203.0.113.0/24 dev eth0` at 203.0.113.11/24, and for a route to a single
+    /// machine, which the operator has presumably made. A wider route without a gateway does not count, because it may lead to a
+    /// provider, as `198.51.100.0/24 dev ppp0` does. If the subnet is in fact shared with a hoster's other customers, the
+    /// workers' packets for a Node there cross it unencrypted.
     private func isDeliberate(_ route: HostFacts.OwnRoute) -> Bool {
         guard route.destination != CIDR(route.destination.network) else { return true }
-        // An address from DHCPv6 has no subnet.
+        // An address from DHCPv6 is a /128, so only the route shows its subnet.
         let isIPv6Link: Bool = self.family == .ipv6 && route.destination.length >= 64
         let isOwnSubnet: Bool = self.facts.networks.addresses.contains { $0.subnet.contains(route.destination) }
         return route.gateways.isEmpty && (isIPv6Link || isOwnSubnet)

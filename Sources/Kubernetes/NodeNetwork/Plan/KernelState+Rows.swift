@@ -50,7 +50,8 @@ extension NodePlan {
         }
     }
 
-    /// The roles that an upgrade has left, and those that the file states in vain.
+    /// Rows for the interfaces that have their role from `InheritedLANs`, and for those that cannot have the role that the file
+    /// states.
     fileprivate var interfaceRows: [RouteRow] {
         self.roles.entries.filter(\.isConnected).compactMap { entry in
             var reason: String?
@@ -93,7 +94,7 @@ extension NodePlan {
                 return RouteRow(node, via: nil, state: .refused, reason: reason)
             }
             if let failure = misrouted[CIDR(node)] { return RouteRow(node, via: .tunnel, state: .offline, reason: failure) }
-            // At a link's address, the neighbour is the Node.
+            // If the worker dials a server at that address, the machine in its LAN is that very Node, and nothing is hidden.
             let hidesNeighbour: Bool = self.facts.networks.interface(onLinkWith: node) != nil && !links.contains(node)
             let hidden = "it is also in this machine's LAN: the admitted ports reach the Node, not a neighbour with that address"
             return RouteRow(node, via: .tunnel, reason: hidesNeighbour ? hidden : nil)

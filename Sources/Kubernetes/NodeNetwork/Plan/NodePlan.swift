@@ -13,7 +13,9 @@ package struct NodePlan: Sendable {
     let roles: InterfaceRoles
     /// `node_cidr`; behind a proxy with fake IPs, only the part that is in use.
     let claimedRanges: [CIDR]
-    /// The assignment's `hosts` without virtual Nodes, whose InternalIP is a pod's address.
+    /// The assignment's `hosts` without virtual Nodes, such as virtual-kubelet's. A Node counts as virtual if a route to pods
+    /// covers its InternalIP, as `10.42.0.0/24 dev cni0` covers 10.42.0.9. A real Node at such an address gets no route into the
+    /// tunnel, unless it is a controller.
     let machines: [IPAddress]
     /// The machine's own addresses and its gateways.
     let localAddresses: Set<IPAddress>
@@ -26,7 +28,9 @@ package struct NodePlan: Sendable {
         self.assignment = assignment
         self.facts = facts
         self.roles = roles
-        // Such a proxy answers every name with a fake IP, so all of node_cidr would take half of the internet away.
+        // A server's name that resolves to an address such as 198.18.0.5 shows such a proxy. It answers every name with a fake
+        // IP, so claiming all of 198.19.0.0/16 would cut the machine off from half of the internet. If there is no such proxy,
+        // nothing is lost, because the part in use has all workers.
         let hasFakeIPs: Bool = input.links.addresses.contains(where: RangeSet(assignment.ranges + [Self.fakeIPs]).contains)
         self.claimedRanges = hasFakeIPs && !assignment.usedRanges.isEmpty ? assignment.usedRanges : assignment.ranges
         let pods = RangeSet(facts.specificRoutes.filter(\.leadsToPods).map(\.destination))
@@ -97,6 +101,8 @@ package struct NodePlan: Sendable {
         return Array(self.facts.networks.ranges) + vacant + self.input.links.addresses.map { CIDR($0) }
     }
 
+    /// Whether Nodes may be in a part of `node_cidr`. If not, the machine keeps its own route there, such as a VPN's to
+    /// 198.19.200.0/24. True if no server says which part is in use: the tunnel then hides that network, but no Node is lost.
     func mayHaveNodes(in range: CIDR) -> Bool {
         let used: [CIDR] = self.assignment.usedRanges
         return used.isEmpty || used.contains(where: range.overlaps) || self.assignment.hosts.contains(where: range.contains)
@@ -129,10 +135,11 @@ package struct NodePlan: Sendable {
     /// down, programs must see that they have none: a socket would keep the node address as its source.
     var needsLastResort: Bool { self.input.isWorker && self.facts.connectivity == .online && self.facts.defaultRoute != .present }
 
-    /// `rp_filter` drops a reply to a pod unless it finds a route to the source. Behind `unreachable default` it finds one only by
-    /// the reply's mark. A rule without a mark would also take connections that come in from a listed address.
+    /// Whether replies from the device get its mark. `rp_filter` drops a reply to a pod unless it finds a route to the source,
+    /// and behind `unreachable default` it finds one only by that mark. A rule without a mark would also take connections that
+    /// come in from a listed address.
     ///
-    /// A rival's rule would send the marked replies out by an uplink, unencrypted.
+    /// If another program's routing rule matches the mark, replies stay unmarked: that rule would send them outside the tunnel.
     var marksReplies: Bool {
         let isBlocked: Bool = self.family == .ipv4 && self.facts.defaultRoute == .blocked
         return self.input.isWorker && isBlocked && !self.facts.otherRules.hasRivalForDeviceMark
@@ -140,7 +147,8 @@ package struct NodePlan: Sendable {
 }
 
 extension NodePlan {
-    /// The default route, if one of these new links has taken it. A link that is bound to an interface or a source may not have.
+    /// The default route, if one of these new links has taken it. Nil for a worker whose links may be bound to an interface or a
+    /// source, because those may have taken another route than the one that the survey found.
     func defaultRoute(provenBy links: Set<IPAddress>) -> DefaultRouteEntry? {
         guard !self.input.links.hasOtherWay else { return nil }
         return self.facts.linksByDefaultRoute.first { links.contains($0.key) }?.value

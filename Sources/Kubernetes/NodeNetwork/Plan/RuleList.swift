@@ -31,7 +31,7 @@ struct RuleList {
     private static let particularRuleLimit: Int = 64
 
     var all: [RoutingRule] {
-        // The CNI's routes lead only to Nodes, so `lan_hosts` comes before them.
+        // The sources of a CNI's own table skip the later rules. That table leads only to Nodes, so `lan_hosts` comes first.
         var lookups: [RoutingRule] = self.decided(self.tables.listedPorts)
         lookups += self.plan.facts.otherRules.overlaySources.map {
             RoutingRule(priority: self.priorities.lookups, action: self.skip, source: $0)
@@ -63,7 +63,7 @@ struct RuleList {
         return (self.plan.input.isWorker ? [links] : []) + [local]
     }
 
-    /// For what has the node address or the mark.
+    /// The rules for packets that are already known to belong in the tunnel: by the node address as their source, or by the mark.
     private func decided(_ table: UInt32) -> [RoutingRule] {
         self.inUse(table).flatMap { lookUp in
             [

@@ -11,10 +11,10 @@ struct TunnelList: Sendable {
         case allNodes
         /// Further ports that only some Nodes admit.
         case someNodes
-        /// Only the default route would lead to these private addresses, or a null route covers them, so the other ports have
-        /// nothing to lose.
+        /// Nodes that this worker is unlikely to reach without the tunnel, so all their ports enter it. See `unreachable`.
         case unreachableNodes
-        /// Nodes that are also this machine's gateways. Only packets whose source is already the node address enter the device.
+        /// Nodes whose InternalIP is also the address of one of this machine's gateways, such as 192.168.1.1. The gateway must
+        /// stay reachable, so only packets whose source is already the node address enter the device.
         case routers
         case lanHost(LANHost)
     }
@@ -49,7 +49,8 @@ struct TunnelList: Sendable {
     /// Traffic that keeps the machine's own route although an entry selects it, so that no setting can keep a worker from linking.
     struct Exemption: Sendable, Equatable {
         enum Target: Sendable, Equatable {
-            /// A link may wait for DNS. A query for the cluster's DNS has had DNAT, and is not exempt.
+            /// Port 53, because the worker may have to resolve a server's name before it has a link. A query for the cluster's
+            /// DNS has had DNAT, and is not exempt.
             case dns
             /// The addresses and ports of the links, as far as an entry has those addresses.
             case endpoints([HostPort])
@@ -123,8 +124,16 @@ struct TunnelList: Sendable {
         ] + particular.sorted { CIDR.precedes($0.ranges[0], $1.ranges[0]) }
     }
 
-    /// A worker must not lose what it reached before it joined. The admitted ports enter the tunnel either way, so in doubt a Node
-    /// counts as reachable: before the uplink has been up, and if a link of either family ends at a Node's private address.
+    /// Guesses which Nodes the worker cannot reach without the tunnel. All ports of those enter the tunnel. Of any other Node
+    /// only ICMP and the admitted ports do, because a worker must not lose what it reached before it joined.
+    ///
+    /// A worker at 192.168.1.10 dials its controller at 203.0.113.11, and only its default route covers that controller's
+    /// InternalIP 10.0.0.11. That route presumably ends at the provider, so the Node is unreachable. So is one under a null
+    /// route, such as `blackhole 10.0.0.0/8`. If the home router does reach 10.0.0.11 by a VPN, the guess is wrong: SSH to that
+    /// address now enters the tunnel, where the filter refuses it until `allow_ports` lists it or the worker gets a route there.
+    ///
+    /// The opposite mistake only leaves the other ports as they were. So the default route gets the benefit of the doubt while
+    /// the machine has never been online, and if a link of either family ends at any Node's private address.
     private static func unreachable(among nodes: [IPAddress], _ plan: NodePlan) -> [IPAddress] {
         let routes: [HostFacts.OwnRoute] = plan.facts.specificRoutes
         let routed = RangeSet(routes.filter { !$0.isNull }.map(\.destination))
@@ -136,7 +145,8 @@ struct TunnelList: Sendable {
         return nodes.filter { !routed.contains($0) && (nullRouted.contains($0) || (isElsewhere && privateHosts.contains($0))) }
     }
 
-    /// A Node has a filter of its own, even if it lies in a listed range.
+    /// The entries of `lan_hosts`, less the addresses of Nodes and of this machine. If 10.0.0.0/24 is listed, the Node 10.0.0.11
+    /// still admits only what its own filter does.
     private static func lanHosts(of plan: NodePlan) -> [Entry] {
         let addresses: [IPAddress] = plan.machines + plan.facts.networks.addresses.map(\.address)
         let excluded: [CIDR] = plan.assignment.ranges + addresses.map { CIDR($0) }
@@ -152,8 +162,16 @@ struct TunnelList: Sendable {
         }
     }
 
-    /// Such a worker's default route evidently leads into the controllers' network. One private address among public ones would
-    /// prove nothing, because it may never have answered. Nor do the routes alone: they look the same while a VPN is down.
+    /// Guesses whether the worker's default route leads into the controllers' network. It then reaches LAN hosts by that route.
+    ///
+    /// A worker at 10.0.2.7 dials only 10.0.0.11, and that controller has answered over `default via 10.0.2.1`. So the same route
+    /// presumably reaches the NAS 10.0.0.50. If it does not, the packets for the NAS leave unencrypted and get no answer. The
+    /// opposite mistake only costs a detour through a controller, so the evidence must be strong:
+    ///
+    /// - All servers' addresses are private, and there is no proxy. With 203.0.113.11 beside it, 10.0.0.11 may never have
+    ///   answered.
+    /// - The answer came over the present default route. When a laptop's VPN goes down, a default route still covers 10.0.0.11,
+    ///   but that one leads to the provider.
     private static func linksOnlyWithinTheirNetwork(_ plan: NodePlan) -> Bool {
         let links: NodeInput.Links = plan.input.links
         let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
@@ -166,7 +184,11 @@ struct TunnelList: Sendable {
 }
 
 extension TunnelList {
-    /// Returns the test for a UDP flow that NAT has given the source for another way than the list's. The flow would stay dead.
+    /// Returns a test for the UDP flows that conntrack must forget, because NAT chose their source before the list changed.
+    ///
+    /// A pod's flow to 10.0.0.50 that began before `lan_hosts` listed that address is masqueraded to the worker's LAN address,
+    /// which is of no use in the tunnel. Each further datagram keeps the entry alive, so the flow would never recover. The same
+    /// holds for a flow from the node address to a destination that now has a route of the machine's own.
     func isStale(ownAddresses: [IPAddress]) -> (Conntrack.DatagramFlow) -> Bool {
         let kept = RangeSet(self.entries.flatMap(\.keptRanges))
         let carried: [(ranges: RangeSet, entry: Entry)] = self.entries.filter { $0.way == .tunnel }.map {
@@ -174,7 +196,7 @@ extension TunnelList {
         }
         return { flow in
             if ownAddresses.contains(flow.source) { return kept.contains(flow.destination) }
-            // An answer shows that the flow has a way, which it keeps.
+            // A flow that has had an answer works by its present route, and keeps that.
             return !flow.isAnswered
                 && carried.contains { $0.ranges.contains(flow.destination) && $0.entry.selects(udpPort: flow.port) }
         }

@@ -36,7 +36,7 @@ extension NodeRules {
 
     // MARK: lan_hosts
 
-    /// A Node has a filter of its own, even if it lies in a listed range.
+    /// The addresses of an entry of `lan_hosts`, less those of Nodes, each of which has a filter of its own.
     func addresses(of host: LANHost) -> [CIDR] {
         let plan: NodePlan = self.families[0].plan
         return host.range.subtracting(plan.assignment.ranges + plan.machines.map { CIDR($0) })

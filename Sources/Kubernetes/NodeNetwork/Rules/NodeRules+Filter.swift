@@ -73,7 +73,7 @@ extension NodeRules {
         let rewritten: [Ruleset.Rule] = ([service] + self.allowed.map { $0.originalMatch + [.accept] }).map {
             [.destinationNAT] + $0
         }
-        // That holds even if it leads to one of `lan_hosts`.
+        // Port forwarding needs `allow_ports` even if it leads to a LAN host, so those are admitted only after its refusal.
         self.add(.init("not_to_pods", rewritten + [[.destinationNAT, Self.refuse]] + lanHosts + [[Self.refuse]]))
     }
 

@@ -42,7 +42,8 @@ extension NodeRules {
         let opening: Ruleset.Rule = [.unanswered, self.isLink]
         // kube-proxy's mark shows a Service wherever its endpoint is.
         let service: Ruleset.Rule = opening + [.destinationNAT, .markBits(.max, mask: NodeInput.kubeProxyMark), Self.capture]
-        // The guard cannot match sockets, so a SYN that it would not know for a link's by its address gets its mark back.
+        // The guard cannot match sockets, and knows a link only by its address or its mark. So the SYN of a link to any other
+        // address gets its mark back.
         let marking: Ruleset.Rule = [.mark(0), .setMark(self.input.linkMark)]
         var rules: [Ruleset.Rule] = [service, opening + [.destinationNAT] + marking]
         rules += self.families.compactMap(\.toLinkEndpoint).map { opening + $0 + [.return] }

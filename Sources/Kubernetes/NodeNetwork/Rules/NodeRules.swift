@@ -119,7 +119,7 @@ struct NodeRules {
         }
     }
 
-    /// No other source than this machine's would get a reply.
+    /// Gives what enters the device this machine's address as its source, because no other address would get a reply.
     private mutating func addSourceNAT() {
         var early: [Ruleset.Rule] = []
         var late: [Ruleset.Rule] = []
