@@ -346,14 +346,13 @@ let package = Package(
                 "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Support", "TLSProviders", "TestKit",
                 "TunnelTransport", "TunnelWire", "Crypto", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
             ]),
-        tests(
-            "InterceptTests",
-            ["Addresses", "Intercept", "Netlink", "NodeNetwork", "Settings", "TestKit", "TunnelWire", "Logging"]),
+        tests("InterceptTests", ["Addresses", "Intercept", "Netlink", "Settings", "TestKit", "TunnelWire", "Logging"]),
         tests(
             "KubernetesSetupTests",
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings", "AsyncHTTPClient", "NIOCore"]),
         tests("MachineSetupTests", ["AdminModel", "Doctor", "MachineSetup", "Netlink", "Provisioning", "Settings", "TestKit"]),
+        tests("NodeNetworkTests", ["Addresses", "Netlink", "NodeNetwork", "Settings", "Support"]),
         tests("PacketTraceTests", ["Addresses", "AdminModel", "Netlink", "PacketTrace", "Settings"]),
         tests(
             "ProvisioningTests",
