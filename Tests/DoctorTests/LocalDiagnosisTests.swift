@@ -47,7 +47,7 @@ import Testing
 
     @Test func congestionControl() {
         func finding(_ setting: String, inUse: String?, allowed: [String] = [], available: [String] = []) -> Finding {
-            let host = HostFacts(
+            let host = ResourceFacts(
                 defaultCongestionControl: "cubic", allowedCongestionControl: allowed, availableCongestionControl: available)
             return HostDiagnosis.congestion(setting: setting, inUse: inUse, host: host)
         }
@@ -60,8 +60,8 @@ import Testing
     }
 
     @Test func limits() {
-        func findings(_ daemon: DaemonFacts = server(), _ change: (inout HostFacts) -> Void = { _ in }) -> [Finding] {
-            var host = HostFacts(descriptorLimit: 10_000)
+        func findings(_ daemon: DaemonFacts = server(), _ change: (inout ResourceFacts) -> Void = { _ in }) -> [Finding] {
+            var host = ResourceFacts(descriptorLimit: 10_000)
             change(&host)
             return HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: 10, stateDirectory: "/state")
         }

@@ -249,7 +249,7 @@ package struct Examination: Sendable {
     }
 
     private func limits(_ daemon: DaemonFacts, _ stateDirectory: String, clientLimit: Int?) -> [Finding] {
-        let host: HostFacts = HostProbe.host(pid: daemon.status?.process.pid, stateDirectory: stateDirectory)
+        let host: ResourceFacts = HostProbe.host(pid: daemon.status?.process.pid, stateDirectory: stateDirectory)
         return HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: clientLimit, stateDirectory: stateDirectory)
     }
 

@@ -61,7 +61,7 @@ extension Membership {
         self.records[record.name] = record
         self.mustMeasure = true
         if before.view != record.view { self.actions.append(.changed(record.view)) }
-        if before.incarnation != record.incarnation { self.inquiries[record.name]?.suspicion = nil }
+        if before.incarnation != record.incarnation { self.detections[record.name]?.suspicion = nil }
         self.follow(record, now)
     }
 
@@ -69,17 +69,17 @@ extension Membership {
         let name = record.name
         switch record.state {
         case .dead, .left, .restarting:
-            self.inquiries[name] = nil
+            self.detections[name] = nil
         case .alive:
-            self.inquiries[name]?.suspicion = nil
-            self.inquiries[name]?.crashCheck = nil
+            self.detections[name]?.suspicion = nil
+            self.detections[name]?.crashCheck = nil
             self.dropIfIdle(name)
         case .suspect:
-            guard self.inquiries[name]?.suspicion == nil else { return }
-            self.inquiries[name, default: Inquiry()].suspicion = Suspicion(
+            guard self.detections[name]?.suspicion == nil else { return }
+            self.detections[name, default: FailureDetection()].suspicion = Suspicion(
                 begun: now, isOwn: record.suspecters == [self.me.name], multiplier: self.multiplier)
             // Probe it: a confirmation from this server shortens the suspicion timeout.
-            if self.inquiries[name]?.probe == nil { self.beginProbe(of: name, now) }
+            if self.detections[name]?.probe == nil { self.beginProbe(of: name, now) }
         }
     }
 
@@ -89,7 +89,7 @@ extension Membership {
     }
 
     mutating func dropIfIdle(_ name: ServerName) {
-        if self.inquiries[name]?.isEmpty == true { self.inquiries[name] = nil }
+        if self.detections[name]?.isEmpty == true { self.detections[name] = nil }
     }
 
     // MARK: Updates about this server

@@ -32,7 +32,7 @@ extension Membership {
         guard !forgotten.isEmpty else { return }
         for name in forgotten {
             self.records[name] = nil
-            self.inquiries[name] = nil
+            self.detections[name] = nil
             self.broadcasts.remove(name)
             self.actions.append(.forgotten(name))
         }
@@ -54,7 +54,7 @@ extension Membership {
     }
 
     private func mayBeProbed(_ name: ServerName, _ now: Instant) -> Bool {
-        guard let record = self.records[name], self.inquiries[name]?.probe == nil else { return false }
+        guard let record = self.records[name], self.detections[name]?.probe == nil else { return false }
         // A dead member with a link may have returned without knowing that it was declared dead.
         if record.isGone { return record.state == .dead && self.links.contains(name) }
         return !record.isRestartPending(now: now)
@@ -63,11 +63,11 @@ extension Membership {
     mutating func beginProbe(of name: ServerName, _ now: Instant) {
         self.lastSequence += 1
         let hasLink = self.links.contains(name)
-        let probe = Probe(
+        let probe = PendingProbe(
             sequence: self.lastSequence,
             indirectAt: hasLink ? now + self.configuration.indirectAfter * self.multiplier : now,
             deadline: now + self.configuration.probeTimeout * self.multiplier)
-        self.inquiries[name, default: Inquiry()].probe = probe
+        self.detections[name, default: FailureDetection()].probe = probe
         if hasLink {
             self.send(.ping(sequence: probe.sequence, updates: self.piggyback(name, now)), to: name)
         } else {
@@ -77,17 +77,17 @@ extension Membership {
 
     /// Handles the expired deadlines of one member.
     mutating func handleDeadlines(_ name: ServerName, _ now: Instant) {
-        if let end = self.inquiries[name]?.crashCheck?.windowEnd, end <= now {
-            self.inquiries[name]?.crashCheck?.windowEnd = nil
+        if let end = self.detections[name]?.crashCheck?.windowEnd, end <= now {
+            self.detections[name]?.crashCheck?.windowEnd = nil
             self.evaluateCrashCheck(of: name, now)
         }
-        if let suspicion = self.inquiries[name]?.suspicion, suspicion.deadline <= now {
+        if let suspicion = self.detections[name]?.suspicion, suspicion.deadline <= now {
             self.endSuspicion(suspicion, of: name, now)
         }
-        if let at = self.inquiries[name]?.probe?.indirectAt, at <= now { self.askHelpers(about: name, now) }
-        if let probe = self.inquiries[name]?.probe, probe.deadline <= now {
+        if let at = self.detections[name]?.probe?.indirectAt, at <= now { self.askHelpers(about: name, now) }
+        if let probe = self.detections[name]?.probe, probe.deadline <= now {
             if self.isLate(probe) { self.hasMissedNacks = true }
-            self.inquiries[name]?.probe = nil
+            self.detections[name]?.probe = nil
             self.failed(name, now)
             self.dropIfIdle(name)
         }
@@ -95,7 +95,7 @@ extension Membership {
 
     /// Whether no helper sent a nack in time although one of them is alive, which suggests that this server receives late.
     /// Helpers that are completely silent may have failed themselves.
-    private func isLate(_ probe: Probe) -> Bool {
+    private func isLate(_ probe: PendingProbe) -> Bool {
         guard probe.nacks.isEmpty, let asked = probe.askedAt else { return false }
         return probe.helpers.contains { name in
             guard let heard = self.records[name]?.heardAt else { return false }
@@ -104,12 +104,12 @@ extension Membership {
     }
 
     private mutating func askHelpers(about name: ServerName, _ now: Instant) {
-        guard let probe = self.inquiries[name]?.probe else { return }
-        self.inquiries[name]?.probe?.indirectAt = nil
+        guard let probe = self.detections[name]?.probe else { return }
+        self.detections[name]?.probe?.indirectAt = nil
         guard let known = self.records[name], !known.isGone else { return }
         let helpers = self.someLinked(self.configuration.indirectProbes, besides: name) { $0?.state == .alive }
-        self.inquiries[name]?.probe?.helpers = helpers
-        self.inquiries[name]?.probe?.askedAt = now
+        self.detections[name]?.probe?.helpers = helpers
+        self.detections[name]?.probe?.askedAt = now
         for helper in helpers {
             self.send(.pingRequest(sequence: probe.sequence, target: name, updates: self.piggyback(helper, now)), to: helper)
         }
@@ -126,13 +126,13 @@ extension Membership {
         case .pingRequest(let sequence, let target, _):
             self.startIndirectProbe(for: peer, sequence: sequence, target: target, now)
         case .indirectAck(let sequence, let target, _):
-            guard let inquiry = self.inquiries[target] else { return }
-            guard inquiry.probe?.sequence == sequence || inquiry.crashCheck?.sequence == sequence else { return }
+            guard let detection = self.detections[target] else { return }
+            guard detection.probe?.sequence == sequence || detection.crashCheck?.sequence == sequence else { return }
             self.reached(target, now)
         case .indirectNack(let sequence, let target, _, _):
-            if self.inquiries[target]?.probe?.sequence == sequence { self.inquiries[target]?.probe?.nacks.insert(peer) }
-            if self.inquiries[target]?.crashCheck?.sequence == sequence {
-                self.inquiries[target]?.crashCheck?.unreachable.insert(peer)
+            if self.detections[target]?.probe?.sequence == sequence { self.detections[target]?.probe?.nacks.insert(peer) }
+            if self.detections[target]?.crashCheck?.sequence == sequence {
+                self.detections[target]?.crashCheck?.unreachable.insert(peer)
                 self.evaluateCrashCheck(of: target, now)
             }
         case .gossip: break

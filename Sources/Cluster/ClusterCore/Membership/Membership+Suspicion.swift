@@ -21,19 +21,19 @@ extension Membership {
 
     /// A member's link broke or a dial to it was refused: starts indirect probes at once.
     mutating func startCrashCheck(of name: ServerName, _ now: Instant) {
-        guard self.inquiries[name]?.crashCheck == nil else { return }
+        guard self.detections[name]?.crashCheck == nil else { return }
         // An answer to an earlier probe would say nothing about its current state.
-        self.inquiries[name]?.probe = nil
+        self.detections[name]?.probe = nil
         self.failed(name, now)
-        if self.inquiries[name]?.probe == nil { self.beginProbe(of: name, now) }
-        guard let probe = self.inquiries[name]?.probe else { return }
-        self.inquiries[name]?.crashCheck = CrashCheck(
+        if self.detections[name]?.probe == nil { self.beginProbe(of: name, now) }
+        guard let probe = self.detections[name]?.probe else { return }
+        self.detections[name]?.crashCheck = CrashCheck(
             sequence: probe.sequence, windowEnd: now + self.configuration.crashCheckWindow, helpers: probe.helpers)
         self.actions.append(.dial(name))
     }
 
     mutating func evaluateCrashCheck(of name: ServerName, _ now: Instant) {
-        guard let check = self.inquiries[name]?.crashCheck, check.isConclusive else { return }
+        guard let check = self.detections[name]?.crashCheck, check.isConclusive else { return }
         self.declareDead(name, now)
     }
 
@@ -62,13 +62,13 @@ extension Membership {
 
     /// A member was reached, directly or through another.
     mutating func reached(_ name: ServerName, _ now: Instant) {
-        guard let inquiry = self.inquiries[name] else { return }
-        if inquiry.probe != nil { self.health.improve() }
-        self.inquiries[name]?.probe = nil
-        self.inquiries[name]?.crashCheck = nil
+        guard let detection = self.detections[name] else { return }
+        if detection.probe != nil { self.health.improve() }
+        self.detections[name]?.probe = nil
+        self.detections[name]?.crashCheck = nil
         // Only the member can refute another server's suspicion; restart its timeout for that.
-        self.inquiries[name]?.suspicion?.restart(now: now)
-        if let suspicion = inquiry.suspicion, suspicion.isOwn, let before = self.records[name], before.state == .suspect {
+        self.detections[name]?.suspicion?.restart(now: now)
+        if let suspicion = detection.suspicion, suspicion.isOwn, let before = self.records[name], before.state == .suspect {
             self.tell(name, now)
             var record = before
             record.state = .alive
@@ -87,8 +87,8 @@ extension Membership {
         let late = now - suspicion.deadline
         guard late <= self.configuration.deadTimerTolerance || suspicion.postponements >= self.configuration.postponements else {
             // This server was stalled; the refutation may be waiting in a socket.
-            self.inquiries[name]?.suspicion?.postponements += 1
-            self.inquiries[name]?.suspicion?.postpone(by: late + max(late, self.configuration.readingGrace))
+            self.detections[name]?.suspicion?.postponements += 1
+            self.detections[name]?.suspicion?.postpone(by: late + max(late, self.configuration.readingGrace))
             return
         }
         self.declareDead(name, now)
@@ -96,16 +96,16 @@ extension Membership {
 
     /// Recomputes the suspicion deadlines from the actual and the possible number of confirmations.
     mutating func measureSuspicions(_ now: Instant) {
-        guard self.inquiries.values.contains(where: { $0.suspicion != nil }) else { return }
+        guard self.detections.values.contains(where: { $0.suspicion != nil }) else { return }
         let others = self.records.values.reduce(0) { $0 + ($1.state == .alive ? 1 : 0) }
         let expected = min(self.configuration.confirmations, others)
-        for (name, inquiry) in self.inquiries {
-            guard let suspicion = inquiry.suspicion, let record = self.records[name] else { continue }
+        for (name, detection) in self.detections {
+            guard let suspicion = detection.suspicion, let record = self.records[name] else { continue }
             let span = Suspicion.span(
                 confirmations: max(0, record.suspecters.count - 1), expected: expected, configuration: self.configuration)
             let deadline = suspicion.begun + span * suspicion.multiplier + suspicion.postponement
             // A deadline that confirmations have moved into the past must not count as a late timer.
-            self.inquiries[name]?.suspicion?.deadline = max(deadline, now)
+            self.detections[name]?.suspicion?.deadline = max(deadline, now)
         }
     }
 
@@ -117,25 +117,25 @@ extension Membership {
         self.worsenHealth(now)
         self.nextTick = max(self.nextTick, now)
         for index in self.pendingProbes.indices { self.pendingProbes[index].deadline = self.pendingProbes[index].deadline + late }
-        for name in self.inquiries.keys { self.giveTimeBack(to: name, late, now) }
+        for name in self.detections.keys { self.giveTimeBack(to: name, late, now) }
     }
 
     private mutating func giveTimeBack(to name: ServerName, _ late: Duration, _ now: Instant) {
-        guard var inquiry = self.inquiries[name] else { return }
+        guard var detection = self.detections[name] else { return }
         let isLong = late > self.configuration.probeInterval
-        if var probe = inquiry.probe {
+        if var probe = detection.probe {
             probe.indirectAt = probe.indirectAt.map { max($0, now + self.configuration.indirectAfter) }
             probe.deadline = isLong ? now + self.configuration.probeTimeout * self.multiplier : probe.deadline + late
-            inquiry.probe = probe
+            detection.probe = probe
         }
-        if let end = inquiry.crashCheck?.windowEnd {
-            inquiry.crashCheck?.windowEnd = isLong ? now + self.configuration.crashCheckWindow : end + late
+        if let end = detection.crashCheck?.windowEnd {
+            detection.crashCheck?.windowEnd = isLong ? now + self.configuration.crashCheckWindow : end + late
         }
-        if var suspicion = inquiry.suspicion, suspicion.postponements < self.configuration.postponements {
+        if var suspicion = detection.suspicion, suspicion.postponements < self.configuration.postponements {
             suspicion.postponements += 1
             if isLong { suspicion.restart(now: now) } else { suspicion.postpone(by: late) }
-            inquiry.suspicion = suspicion
+            detection.suspicion = suspicion
         }
-        self.inquiries[name] = inquiry
+        self.detections[name] = detection
     }
 }

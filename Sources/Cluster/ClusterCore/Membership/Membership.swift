@@ -20,7 +20,7 @@ package struct Membership: Sendable {
     /// The linked peers that have sent their member table on the current link.
     var synced: Set<ServerName> = []
 
-    var inquiries: [ServerName: Inquiry] = [:]
+    var detections: [ServerName: FailureDetection] = [:]
     var pendingProbes: [IndirectProbe] = []
     var broadcasts = BroadcastQueue()
     var health = LocalHealth()
@@ -72,7 +72,7 @@ package struct Membership: Sendable {
     package var deadline: Instant? {
         guard self.me.state != .left else { return nil }
         var deadline: Instant? = self.nextTick
-        for inquiry in self.inquiries.values { deadline = Instant.earlier(deadline, inquiry.deadline) }
+        for detection in self.detections.values { deadline = Instant.earlier(deadline, detection.deadline) }
         for indirectProbe in self.pendingProbes { deadline = Instant.earlier(deadline, indirectProbe.deadline) }
         return deadline
     }
@@ -82,7 +82,7 @@ package struct Membership: Sendable {
     package mutating func onTimer(now: Instant, rng: inout some RandomNumberGenerator) -> [MembershipAction] {
         guard self.begin(now) else { return [] }
         self.expireIndirectProbes(now)
-        for name in self.inquiries.keys.sorted() { self.handleDeadlines(name, now) }
+        for name in self.detections.keys.sorted() { self.handleDeadlines(name, now) }
         if now >= self.nextTick { self.tick(now, &rng) }
         return self.end(now)
     }
@@ -135,10 +135,10 @@ package struct Membership: Sendable {
         guard self.begin(now) else { return [] }
         // A linked member is alive, even if its address refuses connections.
         if self.isInQuestion(name, now), !self.links.contains(name) {
-            if self.inquiries[name]?.crashCheck == nil {
+            if self.detections[name]?.crashCheck == nil {
                 self.startCrashCheck(of: name, now)
             } else {
-                self.inquiries[name]?.crashCheck?.isRefused = true
+                self.detections[name]?.crashCheck?.isRefused = true
                 self.evaluateCrashCheck(of: name, now)
             }
         }
@@ -150,7 +150,7 @@ package struct Membership: Sendable {
         guard self.begin(now) else { return [] }
         self.me.state = .left
         self.me.until = now + self.configuration.memory
-        self.inquiries = [:]
+        self.detections = [:]
         self.pendingProbes = []
         return self.tellAll(now)
     }

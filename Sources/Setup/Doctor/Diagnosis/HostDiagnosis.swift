@@ -10,7 +10,7 @@ enum HostDiagnosis {
     private static let expiryNotice = 30 * 86_400.0
 
     /// - Parameter inUse: what the running daemon reports.
-    static func congestion(setting: String, inUse: String?, host: HostFacts) -> Finding {
+    static func congestion(setting: String, inUse: String?, host: ResourceFacts) -> Finding {
         let wanted = setting == "system" ? nil : setting == "auto" ? "bbr" : setting
         let predicted = wanted.flatMap { host.allowedCongestionControl.contains($0) ? $0 : nil } ?? host.defaultCongestionControl
         guard let actual = inUse ?? predicted else { return Finding(.congestion, .skipped, "/proc/sys/net cannot be read") }
@@ -46,7 +46,7 @@ enum HostDiagnosis {
     }
 
     /// - Parameter clientLimit: `limits.clients` of a server.
-    static func limits(daemon: DaemonFacts, host: HostFacts, clientLimit: Int?, stateDirectory: String) -> [Finding] {
+    static func limits(daemon: DaemonFacts, host: ResourceFacts, clientLimit: Int?, stateDirectory: String) -> [Finding] {
         var findings = [
             host.conntrack.flatMap { Self.usage($0, of: "conntrack entries", "raise the sysctl net.netfilter.nf_conntrack_max") },
             host.disk.flatMap { Self.disk($0, of: daemon, directory: stateDirectory) },
@@ -62,7 +62,7 @@ enum HostDiagnosis {
         return findings.compactMap(\.self).orIfEmpty(Finding(.limits, .ok, summary))
     }
 
-    private static func usage(_ usage: HostFacts.Usage, of resource: String, reserve: Int = 0, _ remedy: String) -> Finding? {
+    private static func usage(_ usage: ResourceFacts.Usage, of resource: String, reserve: Int = 0, _ remedy: String) -> Finding? {
         let isExhausted = usage.used >= usage.limit - reserve
         guard usage.limit > 0, isExhausted || Double(usage.used) >= 0.8 * Double(usage.limit) else { return nil }
         let message = "\(usage.used) of \(usage.limit) \(resource) are in use\(isExhausted ? ", so no more are accepted" : "")"
@@ -72,7 +72,7 @@ enum HostDiagnosis {
     private static func descriptors(_ process: ProcessStatus, limit: Int?) -> Finding? {
         guard let limit else { return Finding(.limits, .skipped, "the daemon's process is not visible in /proc") }
         let remedy = "raise LimitNOFILE in the unit, or the hard limit (ulimit -Hn)"
-        let usage = HostFacts.Usage(used: process.openFds, limit: limit)
+        let usage = ResourceFacts.Usage(used: process.openFds, limit: limit)
         if let finding = Self.usage(usage, of: "file descriptors", reserve: Self.descriptorReserve, remedy) { return finding }
         guard limit < Self.lowDescriptorLimit else { return nil }
         return Finding(.limits, .warning, "only \(limit) file descriptors are allowed, one per connection", remedy: remedy)

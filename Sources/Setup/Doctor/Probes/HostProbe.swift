@@ -47,10 +47,10 @@ enum HostProbe {
     }
 
     /// Reads the sysctls instead of trying an algorithm on a socket: root may use any, and would load its module by trying.
-    static func host(pid: Int32?, stateDirectory: String) -> HostFacts {
+    static func host(pid: Int32?, stateDirectory: String) -> ResourceFacts {
         func sysctl(_ name: String) -> [String] { Self.words(of: "/proc/sys/net/\(name)") }
         let conntrack = ["count", "max"].flatMap { sysctl("netfilter/nf_conntrack_\($0)") }.compactMap { Int($0) }
-        return HostFacts(
+        return ResourceFacts(
             defaultCongestionControl: sysctl("ipv4/tcp_congestion_control").first,
             allowedCongestionControl: sysctl("ipv4/tcp_allowed_congestion_control"),
             availableCongestionControl: sysctl("ipv4/tcp_available_congestion_control"),

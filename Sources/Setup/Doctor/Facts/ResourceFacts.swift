@@ -1,7 +1,7 @@
 import Daemon
 
 /// The kernel's settings and resources. A value is nil or empty if it cannot be read.
-struct HostFacts: Sendable {
+struct ResourceFacts: Sendable {
     struct Usage: Sendable {
         var used: Int
         var limit: Int

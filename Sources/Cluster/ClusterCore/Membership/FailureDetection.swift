@@ -2,8 +2,8 @@ import Support
 import TunnelWire
 
 /// The ongoing failure detection for one member.
-struct Inquiry: Sendable {
-    var probe: Probe?
+struct FailureDetection: Sendable {
+    var probe: PendingProbe?
     var suspicion: Suspicion?
     var crashCheck: CrashCheck?
 
@@ -17,7 +17,7 @@ struct Inquiry: Sendable {
 }
 
 /// A ping that waits for its answer.
-struct Probe: Sendable {
+struct PendingProbe: Sendable {
     var sequence: UInt64
     /// When the indirect probes start; nil once they have.
     var indirectAt: Instant?
