@@ -26,7 +26,7 @@ let strict: [SwiftSetting] = [
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
     "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery", "Settings",
-    "Systemd", "gotunnelctl",
+    "StateFiles", "Systemd", "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -131,9 +131,10 @@ let package = Package(
         .systemLibrary(
             name: "CSystemd", path: "Sources/Base/CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
         library("Addresses", in: .base, ["Support"]),
-        library("Identity", in: .base, ["Support", "Crypto", "Logging", "SwiftASN1", "X509"]),
+        library("Identity", in: .base, ["StateFiles", "Support", "Crypto", "SwiftASN1", "X509"]),
         library("Instruments", in: .base, ["Support"]),
         library("Settings", in: .base, ["Addresses", "Support", "Yams"]),
+        library("StateFiles", in: .base, ["Support", "Logging"]),
         library("Support", in: .base, ["CSpawn"]),
         library("Systemd", in: .base, ["CSystemd", "Support", "Logging"]),
 
@@ -144,8 +145,8 @@ let package = Package(
         library(
             "TLSProviders", in: .tunnel,
             [
-                "Addresses", "Identity", "Settings", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport", "NIOCore",
-                "NIOSSL", "NIOTLS",
+                "Addresses", "Identity", "Settings", "StateFiles", "TLSAPI", "TLSBoringSSL", "TLSOpenSSL", "TunnelTransport",
+                "NIOCore", "NIOSSL", "NIOTLS",
             ]),
         library(
             "TunnelPackets", in: .tunnel,
@@ -165,13 +166,13 @@ let package = Package(
         library(
             "ClusterRuntime", in: .cluster,
             [
-                "ClusterAPI", "ClusterCore", "Identity", "Support", "Systemd", "TunnelTransport", "TunnelWire", "DequeModule",
-                "Logging", "NIOCore", "NIOPosix",
+                "ClusterAPI", "ClusterCore", "Identity", "StateFiles", "Support", "Systemd", "TunnelTransport", "TunnelWire",
+                "DequeModule", "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
             "ClusterEtcd", in: .cluster,
             [
-                "ClusterAPI", "ClusterCore", "Identity", "Settings", "Support", "TunnelWire", "AsyncHTTPClient", "Logging",
+                "ClusterAPI", "ClusterCore", "Settings", "StateFiles", "Support", "TunnelWire", "AsyncHTTPClient", "Logging",
                 "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
             ]),
         library(
@@ -205,7 +206,7 @@ let package = Package(
         library(
             "Intercept", in: .kubernetes,
             [
-                "Addresses", "AdminModel", "CNetlink", "Identity", "Instruments", "Netlink", "Observability", "Settings",
+                "Addresses", "AdminModel", "CNetlink", "Instruments", "Netlink", "Observability", "Settings", "StateFiles",
                 "Support", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
             ]),
         library(
@@ -215,7 +216,7 @@ let package = Package(
         library(
             "NodeNetwork", in: .kubernetes,
             [
-                "Addresses", "AdminModel", "CNetlink", "Identity", "Instruments", "Netlink", "Settings", "Support",
+                "Addresses", "AdminModel", "CNetlink", "Instruments", "Netlink", "Settings", "StateFiles", "Support",
                 "TunnelPackets", "TunnelWire", "Logging", "NIOCore", "NIOPosix",
             ]),
         library("PacketTrace", in: .kubernetes, ["Addresses", "AdminModel", "Netlink", "Settings", "Support", "NIOCore"]),
@@ -225,15 +226,14 @@ let package = Package(
             "Daemon", in: .daemons,
             [
                 "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Instruments", "Intercept", "Netlink",
-                "Observability", "PacketTrace", "Settings", "Support", "Systemd", "TLSProviders", "TunnelSession",
-                "TunnelTransport",
-                "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+                "Observability", "PacketTrace", "Settings", "StateFiles", "Support", "Systemd", "TLSProviders", "TunnelSession",
+                "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
             "TunnelClient", in: .daemons,
             [
                 "Addresses", "AdminModel", "Daemon", "Identity", "Instruments", "Intercept", "Netlink", "NodeNetwork",
-                "Observability", "Settings", "Support", "Systemd", "TLSProviders", "TunnelPackets", "TunnelSession",
+                "Observability", "Settings", "StateFiles", "Support", "Systemd", "TLSProviders", "TunnelPackets", "TunnelSession",
                 "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle",
             ]),
         library(
@@ -241,9 +241,9 @@ let package = Package(
             [
                 "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRecords",
                 "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Instruments", "Intercept", "Kubernetes", "Netlink",
-                "NodeNetwork", "Observability", "PacketTrace", "Settings", "Support", "Systemd", "TLSProviders", "TunnelPackets",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
-                "ServiceLifecycle",
+                "NodeNetwork", "Observability", "PacketTrace", "Settings", "StateFiles", "Support", "Systemd", "TLSProviders",
+                "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOSSL", "ServiceLifecycle",
             ]),
 
         // Setup
@@ -251,16 +251,15 @@ let package = Package(
             "Doctor", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Enrolment", "Identity", "Intercept",
-                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning", "Settings", "Support",
-                "TLSProviders",
-                "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS",
-                "X509", "Yams",
+                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning", "Settings",
+                "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire",
+                "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "Identity", "Intercept", "Kubernetes", "Netlink", "NodeNetwork",
-                "Provisioning", "Settings", "Support", "Yams",
+                "Provisioning", "Settings", "StateFiles", "Support", "Yams",
             ]),
         library(
             "MachineSetup", in: .setup,
@@ -272,15 +271,14 @@ let package = Package(
             "Provisioning", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "ClusterRecords", "Enrolment", "Identity", "Netlink", "Settings",
-                "Support",
+                "StateFiles", "Support",
             ]),
         library(
             "Recovery", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime",
-                "Daemon",
-                "Identity", "Provisioning", "Settings", "Support", "TLSProviders", "TunnelServer", "TunnelTransport",
-                "TunnelWire", "NIOCore",
+                "Daemon", "Identity", "Provisioning", "Settings", "StateFiles", "Support", "TLSProviders", "TunnelServer",
+                "TunnelTransport", "TunnelWire", "NIOCore",
             ]),
 
         // Programs
@@ -294,8 +292,8 @@ let package = Package(
             [
                 "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterRecords", "Daemon", "DaemonCommands", "Doctor",
                 "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "Netlink", "Provisioning", "Recovery", "Settings",
-                "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser", "Logging",
-                "NIOCore", "NIOPosix",
+                "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser",
+                "Logging", "NIOCore", "NIOPosix",
             ]),
 
         // The test harness.
@@ -339,7 +337,7 @@ let package = Package(
             "DoctorTests",
             ["Addresses", "AdminModel", "Daemon", "Doctor", "Kubernetes", "Provisioning", "Settings", "Support", "TunnelWire"]),
         tests("EnrolmentTests", ["Addresses", "ClusterAPI", "ClusterRecords", "Enrolment", "Identity", "Support", "TunnelWire"]),
-        tests("IdentityTests", ["Identity", "Support", "Crypto", "SwiftASN1", "X509"]),
+        tests("IdentityTests", ["Identity", "StateFiles", "Support", "Crypto", "SwiftASN1", "X509"]),
         tests(
             "IntegrationTests",
             [
@@ -384,15 +382,15 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "AdminModel", "Daemon", "Identity", "NodeNetwork", "Settings", "Support", "TunnelClient",
+                "Addresses", "AdminModel", "Daemon", "NodeNetwork", "Settings", "StateFiles", "Support", "TunnelClient",
                 "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",
             [
                 "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime", "Daemon", "Enrolment",
-                "Identity", "Intercept", "Kubernetes", "NodeNetwork", "Settings", "Support", "Systemd", "TunnelServer",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "Identity", "Intercept", "Kubernetes", "NodeNetwork", "Settings", "StateFiles", "Support", "Systemd",
+                "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelPacketsTests",

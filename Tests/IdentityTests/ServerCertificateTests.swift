@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import StateFiles
 import SwiftASN1
 import Testing
 import X509
@@ -73,12 +74,12 @@ import X509
 
     /// Each kind of corruption with its error message. No file may be overwritten.
     @Test(arguments: [
-        ("server.crt", "", IdentityProblem.Kind.damaged), ("server.crt", "no certificate", .damaged),
+        ("server.crt", "", StateProblem.Kind.damaged), ("server.crt", "no certificate", .damaged),
         ("server.crt", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", .damaged), ("server.key", "", .damaged),
         ("server.key", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n", .damaged),
         ("server.key", P256.Signing.PrivateKey().pemRepresentation, .mismatch),
     ])
-    func damagedPairsAreRefused(name: String, contents: String, kind: IdentityProblem.Kind) throws {
+    func damagedPairsAreRefused(name: String, contents: String, kind: StateProblem.Kind) throws {
         _ = try load()
         try directory.put(contents, at: name)
         let before = try [directory.text("server.crt"), directory.text("server.key")]

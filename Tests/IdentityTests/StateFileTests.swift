@@ -1,4 +1,5 @@
 import Glibc
+import StateFiles
 import Support
 import Testing
 
@@ -144,7 +145,7 @@ import Testing
     @Test func anOpenIDIsRefused() throws {
         try directory.put("000102030405060708090a0b0c0d0eff\n", at: InstallationID.fileName, mode: 0o644)
         var generator = SeededGenerator(seed: 14)
-        #expect(throws: IdentityProblem.self) { try InstallationID.loadOrCreate(directory: directory.path, using: &generator) }
+        #expect(throws: StateProblem.self) { try InstallationID.loadOrCreate(directory: directory.path, using: &generator) }
     }
 
     /// The check before an upgrade may run on a directory that does not exist yet or cannot be created.

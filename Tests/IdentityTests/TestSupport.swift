@@ -1,7 +1,6 @@
 import FoundationEssentials
 import Glibc
-
-@testable import Identity
+import StateFiles
 
 /// A directory for one test, removed on deinit.
 final class TemporaryDirectory: Sendable {
@@ -47,11 +46,11 @@ let plainHex = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f
 let otherHex = "ff0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 
 /// The error that `body` throws, for checking several of its properties.
-func problem(_ body: () throws -> Void) -> IdentityProblem? {
+func problem(_ body: () throws -> Void) -> StateProblem? {
     do {
         try body()
         return nil
     } catch {
-        return error as? IdentityProblem
+        return error as? StateProblem
     }
 }

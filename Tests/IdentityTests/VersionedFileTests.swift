@@ -1,4 +1,4 @@
-import Identity
+import StateFiles
 import Testing
 
 @Suite struct VersionedFileTests {
@@ -31,7 +31,7 @@ import Testing
     @Test(arguments: ["", "{", #"{"version":2,"range":"a"}"#, #"{"version":1,"range":""}"#])
     func namesTheFileAndTheRemedy(text: String) throws {
         try self.directory.put(text, at: "file", mode: 0o600)
-        let problem = #expect(throws: IdentityProblem.self) { try self.file.load(hint: "restore it") }
+        let problem = #expect(throws: StateProblem.self) { try self.file.load(hint: "restore it") }
         #expect(problem?.description == "\(self.file.path) is damaged or of a newer version: restore it")
     }
 }

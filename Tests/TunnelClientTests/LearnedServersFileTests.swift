@@ -1,8 +1,8 @@
 import Addresses
 import Foundation
-import Identity
 import Logging
 import Settings
+import StateFiles
 import Testing
 
 @testable import TunnelClient
@@ -110,7 +110,7 @@ import Testing
         try FileManager.default.createDirectory(atPath: self.file.path, withIntermediateDirectories: false)
         let (read, problem) = self.file.load()
         #expect(read.isEmpty && problem?.contains("is not a regular file") == true)
-        let error = #expect(throws: IdentityProblem.self) { try self.file.write([]) }
+        let error = #expect(throws: StateProblem.self) { try self.file.write([]) }
         #expect(error?.description.contains("cannot be written") == true)
     }
 

@@ -1,7 +1,7 @@
 import ClusterAPI
 import ClusterCore
 import Foundation
-import Identity
+import StateFiles
 import Testing
 import TunnelWire
 
@@ -38,7 +38,7 @@ import TunnelWire
 
     /// The error of a load; nil if it succeeds.
     private func problem(with file: ClusterFile? = nil) -> String? {
-        do throws(IdentityProblem) {
+        do throws(StateProblem) {
             _ = try (file ?? self.file).load()
             return nil
         } catch {
@@ -100,7 +100,7 @@ import TunnelWire
         #expect(found.state.votedFor == after && found.state.voters == VoterSet(epoch: 1, voters: [after]))
         alone.state.voters = VoterSet(epoch: 2, voters: [before, Voter(name: "c", id: WireID(high: 5, low: 6))])
         try self.file.write(alone, id: self.voter)
-        #expect(throws: IdentityProblem.self) { try renamed.load(mayBeRenamed: true) }
+        #expect(throws: StateProblem.self) { try renamed.load(mayBeRenamed: true) }
     }
 
     @Test(arguments: [(nil, 1), (["worker/w1": [1, 2]], 2)] as [(Records?, Int)])

@@ -2,7 +2,7 @@ import ClusterAPI
 import ClusterCore
 import ClusterRuntime
 import Foundation
-import Identity
+import StateFiles
 import Testing
 import TunnelWire
 
@@ -81,7 +81,7 @@ import TunnelWire
         }
         for damaged in flipped + [whole.prefix(before), whole.dropLast()] {
             try self.overwrite(with: damaged)
-            let problem = #expect(throws: IdentityProblem.self) { try self.file.load() }
+            let problem = #expect(throws: StateProblem.self) { try self.file.load() }
             #expect(problem?.kind == .damaged)
         }
     }

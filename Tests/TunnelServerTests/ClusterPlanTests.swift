@@ -1,9 +1,9 @@
 import ClusterAPI
 import ClusterCore
 import Foundation
-import Identity
 import NIOCore
 import Settings
+import StateFiles
 import Testing
 import TunnelWire
 
@@ -86,7 +86,7 @@ import TunnelWire
     ) throws {
         let path = ReservationFile(directory: self.directory).path
         try StateFile.write(Array(text.utf8), to: path, mode: 0o600)
-        let problem = #expect(throws: IdentityProblem.self) { try self.start() }
+        let problem = #expect(throws: StateProblem.self) { try self.start() }
         #expect(problem?.description.hasPrefix("\(path) is damaged or of a newer version: remove it") == true)
         #expect(try String(contentsOfFile: path, encoding: .utf8) == text)
     }

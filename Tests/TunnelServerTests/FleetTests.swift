@@ -1,8 +1,8 @@
 import AdminModel
 import ClusterAPI
 import Foundation
-import Identity
 import NIOCore
+import StateFiles
 import Support
 import Testing
 import TunnelWire
@@ -260,7 +260,7 @@ private struct Cluster {
         var bytes = try #require(try StateFile.read(file.path, as: .open)).bytes
         bytes[bytes.count - 2] ^= 1
         try StateFile.write(bytes, to: file.path, mode: 0o600)
-        #expect(throws: IdentityProblem.self) { try file.load() }
+        #expect(throws: StateProblem.self) { try file.load() }
     }
 
     @Test func aTruncatedReportIsRejected() {

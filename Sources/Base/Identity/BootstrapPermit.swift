@@ -1,4 +1,5 @@
 import Glibc
+import StateFiles
 import Synchronization
 
 /// `may-bootstrap` in the state directory, which `gotunnelctl init` writes and the server removes once it has a cluster. The

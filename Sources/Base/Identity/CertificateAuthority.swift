@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import StateFiles
 import SwiftASN1
 import X509
 
@@ -26,7 +27,7 @@ package struct CertificateAuthority: Sendable {
     ///   - now: the certificate is valid from a day earlier.
     package static func create(
         cluster: String, at now: Date, validDays: Int = CertificateAuthority.validDays
-    ) throws(IdentityProblem) -> CertificateAuthority {
+    ) throws(StateProblem) -> CertificateAuthority {
         try HostName.check(cluster, what: "cluster name")
         let key = P256.Signing.PrivateKey()
         // The cluster name goes into a subject alternative name, because it may be too long for the common name.
@@ -47,15 +48,15 @@ package struct CertificateAuthority: Sendable {
     /// - Parameter place: where both came from, for messages.
     package static func load(
         certificatePEM: String, keyPEM: String, place: String
-    ) throws(IdentityProblem) -> CertificateAuthority {
+    ) throws(StateProblem) -> CertificateAuthority {
         let certificate = try PEMText.certificates(certificatePEM, place: place)[0]
         let key = try PEMText.privateKey(keyPEM, place: place)
         guard certificate.publicKey == key.publicKey else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .mismatch, at: place, "has a key that does not match its certificate", hint: "restore both files")
         }
         guard let cluster = cluster(of: certificate) else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: place, "is not a gotunnel CA", hint: "create one with `gotunnelctl pki init`")
         }
         return CertificateAuthority(
@@ -73,10 +74,10 @@ package struct CertificateAuthority: Sendable {
     package func issue(
         role: CertificateRole, name: String, hostNames: [String] = [], at now: Date,
         validDays: Int = CertificateAuthority.issuedDays
-    ) throws(IdentityProblem) -> IssuedCertificate {
+    ) throws(StateProblem) -> IssuedCertificate {
         let identity = try CertificateIdentity(cluster: cluster, role: role, name: name)
         guard now < certificate.notValidAfter else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .expired, at: "the CA of \(cluster)", "expired on \(certificate.notValidAfter.formatted(.iso8601))",
                 hint: "create a new one with `gotunnelctl pki init`")
         }
@@ -107,11 +108,11 @@ package struct CertificateAuthority: Sendable {
         return nil
     }
 
-    private static func encoded<Value>(place: String, _ make: () throws -> Value) throws(IdentityProblem) -> Value {
+    private static func encoded<Value>(place: String, _ make: () throws -> Value) throws(StateProblem) -> Value {
         do {
             return try make()
         } catch {
-            throw IdentityProblem(.damaged, at: place, "cannot be signed (\(error))", hint: "check the CA's files")
+            throw StateProblem(.damaged, at: place, "cannot be signed (\(error))", hint: "check the CA's files")
         }
     }
 }

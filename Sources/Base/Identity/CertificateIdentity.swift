@@ -1,3 +1,4 @@
+import StateFiles
 import Support
 import X509
 
@@ -14,7 +15,7 @@ package struct CertificateIdentity: Sendable, Hashable, CustomStringConvertible 
     package let role: CertificateRole
     package let name: String
 
-    package init(cluster: String, role: CertificateRole, name: String) throws(IdentityProblem) {
+    package init(cluster: String, role: CertificateRole, name: String) throws(StateProblem) {
         try HostName.check(cluster, what: "cluster name")
         try HostName.check(name, what: "\(role.rawValue) name")
         self.cluster = cluster

@@ -1,6 +1,7 @@
 import Crypto
 import FoundationEssentials
 import Glibc
+import StateFiles
 import SwiftASN1
 import X509
 
@@ -80,7 +81,7 @@ struct CertificateTemplate {
     }
 
     /// A DNS name or an IP address, whichever `text` is.
-    static func hostName(_ text: String) throws(IdentityProblem) -> GeneralName {
+    static func hostName(_ text: String) throws(StateProblem) -> GeneralName {
         for (family, length) in [(AF_INET, 4), (AF_INET6, 16)] {
             var bytes = [UInt8](repeating: 0, count: length)
             if inet_pton(family, text, &bytes) == 1 { return .ipAddress(ASN1OctetString(contentBytes: bytes[...])) }

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import StateFiles
 import Support
 @_spi(FixedExpiryValidationTime) import X509
 
@@ -44,11 +45,11 @@ package struct CertificateTrust: Sendable {
     ///   - pem: one or more CA certificates (`tls.client_ca`).
     ///   - place: where they came from, for messages.
     ///   - ownCluster: the cluster name in this process's own certificate.
-    package init(pem: String, place: String, rules: Rules = Rules(), ownCluster: String? = nil) throws(IdentityProblem) {
+    package init(pem: String, place: String, rules: Rules = Rules(), ownCluster: String? = nil) throws(StateProblem) {
         let certificates = try PEMText.certificates(pem, place: place)
         for certificate in certificates {
             guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else {
-                throw IdentityProblem(
+                throw StateProblem(
                     .damaged, at: place, "contains a certificate that is not a CA certificate",
                     hint: "use the ca.crt that `gotunnelctl pki init` made")
             }

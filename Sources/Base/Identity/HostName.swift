@@ -1,3 +1,4 @@
+import StateFiles
 import Support
 
 /// The names of clients, servers, services, exposures and clusters: RFC 1123 host names in lower case.
@@ -12,9 +13,9 @@ package enum HostName {
         return Array(name.utf8).split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).allSatisfy(isLabel)
     }
 
-    static func check(_ name: String, what: String) throws(IdentityProblem) {
+    static func check(_ name: String, what: String) throws(StateProblem) {
         guard isValid(name) else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .badName, at: HostName.quoted(name), "is not a valid \(what)",
                 hint: "use lower-case letters, digits, hyphens and dots (RFC 1123)")
         }

@@ -1,3 +1,5 @@
+import StateFiles
+
 /// What `gotunnelctl init` turns on when it sets up the node network. It opens ports, so an upgrade alone does not.
 package enum InitDefault: String, Sendable, CaseIterable {
     case directLinks = "direct-links"

@@ -1,3 +1,5 @@
+import StateFiles
+
 /// 128 random bits that own a client's name and ports across restarts. Stored in the state directory.
 package struct InstallationID: Sendable, Hashable, CustomStringConvertible {
     private static let length = 16
@@ -27,7 +29,7 @@ package struct InstallationID: Sendable, Hashable, CustomStringConvertible {
     package static func loadOrCreate(
         directory: String, recovering: @autoclosure () -> [UInt8]? = nil, using generator: inout some RandomNumberGenerator,
         onDamage: (String) -> Void = { _ in }
-    ) throws(IdentityProblem) -> InstallationID {
+    ) throws(StateProblem) -> InstallationID {
         if let id = try Self.load(directory: directory) { return id }
         let isDamaged = StateFile.exists("\(directory)/\(fileName)")
         if isDamaged { onDamage("\(directory)/\(fileName) is not 32 hex digits") }
@@ -38,13 +40,13 @@ package struct InstallationID: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The id of this installation; nil before its first start, and if the file is damaged.
-    package static func load(directory: String) throws(IdentityProblem) -> InstallationID? {
+    package static func load(directory: String) throws(StateProblem) -> InstallationID? {
         guard let text = try StateFile.read("\(directory)/\(fileName)")?.text else { return nil }
         return InstallationID(hex: text.filter { !$0.isWhitespace })
     }
 
     /// Whether there is a file that `loadOrCreate` would replace.
-    package static func isDamaged(directory: String) throws(IdentityProblem) -> Bool {
+    package static func isDamaged(directory: String) throws(StateProblem) -> Bool {
         try Self.load(directory: directory) == nil && StateFile.exists("\(directory)/\(fileName)")
     }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import StateFiles
 
 /// The directory in which `gotunnelctl pki` keeps a CA and what it issued: `ca.crt`, `ca.key`, and for each certificate
 /// `ROLE-NAME.crt` and `ROLE-NAME.key`. All files have mode 0600, and none is ever overwritten.
@@ -12,7 +13,7 @@ package struct PKIDirectory: Sendable {
 
     /// Creates a CA (`pki init`).
     @discardableResult
-    package func initialise(cluster: String, at now: Date) throws(IdentityProblem) -> CertificateAuthority {
+    package func initialise(cluster: String, at now: Date) throws(StateProblem) -> CertificateAuthority {
         try refuseExisting([authorityCertificate, authorityKey])
         let authority = try CertificateAuthority.create(cluster: cluster, at: now)
         try StateFile.makeDirectory(path)
@@ -22,13 +23,13 @@ package struct PKIDirectory: Sendable {
     }
 
     /// Loads the CA that ``initialise(cluster:at:)`` created here.
-    package func authority() throws(IdentityProblem) -> CertificateAuthority {
+    package func authority() throws(StateProblem) -> CertificateAuthority {
         let hint = "create a CA with `gotunnelctl pki init`"
         guard let certificate = try StateFile.read(authorityCertificate, as: .open) else {
-            throw IdentityProblem(.missing, at: authorityCertificate, "does not exist", hint: hint)
+            throw StateProblem(.missing, at: authorityCertificate, "does not exist", hint: hint)
         }
         guard let key = try StateFile.read(authorityKey) else {
-            throw IdentityProblem(.missing, at: authorityKey, "does not exist", hint: hint)
+            throw StateProblem(.missing, at: authorityKey, "does not exist", hint: hint)
         }
         return try CertificateAuthority.load(certificatePEM: certificate.text, keyPEM: key.text, place: path)
     }
@@ -39,7 +40,7 @@ package struct PKIDirectory: Sendable {
     package func issue(
         role: CertificateRole, name: String, hostNames: [String] = [], at now: Date,
         validDays: Int = CertificateAuthority.issuedDays
-    ) throws(IdentityProblem) -> (certificate: String, key: String, expires: Date, serial: String) {
+    ) throws(StateProblem) -> (certificate: String, key: String, expires: Date, serial: String) {
         let issued = try authority().issue(role: role, name: name, hostNames: hostNames, at: now, validDays: validDays)
         let certificatePath = "\(path)/\(role.rawValue)-\(name).crt"
         let keyPath = "\(path)/\(role.rawValue)-\(name).key"
@@ -49,9 +50,9 @@ package struct PKIDirectory: Sendable {
         return (certificatePath, keyPath, issued.expires, issued.serial)
     }
 
-    private func refuseExisting(_ paths: [String]) throws(IdentityProblem) {
+    private func refuseExisting(_ paths: [String]) throws(StateProblem) {
         for path in paths where StateFile.exists(path) {
-            throw IdentityProblem(.exists, at: path, "already exists", hint: "remove it first if it is no longer needed")
+            throw StateProblem(.exists, at: path, "already exists", hint: "remove it first if it is no longer needed")
         }
     }
 }

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import StateFiles
 
 /// A server's own X25519 key, `peer.key` in its state directory. Two servers authenticate each other with their keys to pass on a
 /// new cluster secret, which a third that knows only the old secret must not learn.
@@ -15,17 +16,17 @@ package struct PeerKey: Sendable {
     private init(key: Curve25519.KeyAgreement.PrivateKey) { self.key = key }
 
     /// Nil if there is none.
-    package static func load(directory: String) throws(IdentityProblem) -> PeerKey? {
+    package static func load(directory: String) throws(StateProblem) -> PeerKey? {
         guard let file = try StateFile.read(Self.path(in: directory)) else { return nil }
         guard let bytes = Hex.bytes(file.text.filter { !$0.isWhitespace }),
             let key = try? Curve25519.KeyAgreement.PrivateKey(rawRepresentation: bytes)
         else {
-            throw IdentityProblem(.damaged, at: file.path, "is not a key", hint: "remove it; the server then creates a new one")
+            throw StateProblem(.damaged, at: file.path, "is not a key", hint: "remove it; the server then creates a new one")
         }
         return PeerKey(key: key)
     }
 
-    package static func loadOrCreate(directory: String) throws(IdentityProblem) -> PeerKey {
+    package static func loadOrCreate(directory: String) throws(StateProblem) -> PeerKey {
         if let key = try Self.load(directory: directory) { return key }
         let new = PeerKey()
         try StateFile.write(Array("\(Hex.text(new.key.rawRepresentation))\n".utf8), to: Self.path(in: directory), mode: 0o600)

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import StateFiles
 
 /// One step of `gotunnelctl cluster rotate-secret`, as servers send it to each other.
 package struct RotationStep: Codable, Equatable, Sendable {
@@ -98,12 +99,12 @@ package struct RotatedSecrets: VersionedDocument, Sendable {
     }
 
     /// Nil if there is none.
-    package static func load(directory: String) throws(IdentityProblem) -> RotatedSecrets? {
+    package static func load(directory: String) throws(StateProblem) -> RotatedSecrets? {
         try Self.file(in: directory).load(
             as: .secret(), hint: "remove it; the server then fetches the cluster secret from its peers")
     }
 
-    package func save(directory: String) throws(IdentityProblem) { try Self.file(in: directory).save(self) }
+    package func save(directory: String) throws(StateProblem) { try Self.file(in: directory).save(self) }
 
     package var isValid: Bool { self.current.isValid }
 

@@ -1,5 +1,6 @@
 import Crypto
 import FoundationEssentials
+import StateFiles
 import SwiftASN1
 import X509
 
@@ -35,7 +36,7 @@ package struct ServerCertificate: Sendable {
     ///   - now: the certificate is valid from a day before it.
     package static func loadOrCreate(
         directory: String, name: String, at now: Date
-    ) throws(IdentityProblem) -> ServerCertificate {
+    ) throws(StateProblem) -> ServerCertificate {
         try HostName.check(name, what: "server name")
         try StateFile.makeDirectory(directory)
         if let pair = try loadOwn(directory: directory) { return pair }
@@ -51,7 +52,7 @@ package struct ServerCertificate: Sendable {
 
     /// Loads the pair that `loadOrCreate` made; nil if it is absent or incomplete. Writes nothing, but throws the errors that
     /// `loadOrCreate` would throw for the existing files.
-    package static func loadOwn(directory: String) throws(IdentityProblem) -> ServerCertificate? {
+    package static func loadOwn(directory: String) throws(StateProblem) -> ServerCertificate? {
         let keyPath = "\(directory)/\(keyFile)"
         let key = try StateFile.read(keyPath)
         guard let certificate = try StateFile.read("\(directory)/\(certificateFile)", as: .open) else {
@@ -59,7 +60,7 @@ package struct ServerCertificate: Sendable {
             return nil
         }
         guard let key else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .missing, at: keyPath, "is missing although \(certificateFile) exists",
                 hint: "restore it, or remove \(certificateFile) for a new pair (clients that pin the old one need the new pin)")
         }
@@ -71,25 +72,25 @@ package struct ServerCertificate: Sendable {
     /// - Parameter credentials: `$CREDENTIALS_DIRECTORY`, inside which a key may have any mode.
     package static func load(
         certificate certificatePath: String, key keyPath: String, credentials: String? = nil
-    ) throws(IdentityProblem) -> ServerCertificate {
+    ) throws(StateProblem) -> ServerCertificate {
         let hint = "correct the path in the configuration"
         guard let certificate = try StateFile.read(certificatePath, as: .open) else {
-            throw IdentityProblem(.missing, at: certificatePath, "does not exist", hint: hint)
+            throw StateProblem(.missing, at: certificatePath, "does not exist", hint: hint)
         }
         guard let key = try StateFile.read(keyPath, as: .secret(exempt: credentials)) else {
-            throw IdentityProblem(.missing, at: keyPath, "does not exist", hint: hint)
+            throw StateProblem(.missing, at: keyPath, "does not exist", hint: hint)
         }
         return try ServerCertificate(certificate: certificate, key: key)
     }
 
-    private init(certificate: StateFile, key: StateFile) throws(IdentityProblem) {
+    private init(certificate: StateFile, key: StateFile) throws(StateProblem) {
         let chain = try PEMText.certificates(certificate.text, place: certificate.path)
         let privateKey = try PEMText.privateKey(key.text, place: key.path)
         guard let leaf = chain.first, let der = try? PEMText.der(leaf) else {
-            throw IdentityProblem(.damaged, at: certificate.path, "cannot be re-encoded", hint: "restore it")
+            throw StateProblem(.damaged, at: certificate.path, "cannot be re-encoded", hint: "restore it")
         }
         guard leaf.publicKey == privateKey.publicKey else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .mismatch, at: key.path, "does not match the certificate in \(certificate.path)",
                 hint: "restore the file that was changed, or remove both for a new pair")
         }
@@ -104,9 +105,9 @@ package struct ServerCertificate: Sendable {
                 .own, file: certificate.path, date: chain.reduce(leaf.notValidAfter) { min($0, $1.notValidAfter) })
     }
 
-    private static func selfSigningKey(_ file: StateFile) throws(IdentityProblem) -> P256.Signing.PrivateKey {
+    private static func selfSigningKey(_ file: StateFile) throws(StateProblem) -> P256.Signing.PrivateKey {
         guard let key = try? P256.Signing.PrivateKey(pemRepresentation: file.text) else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: file.path, "is not an ECDSA P-256 key in PEM form",
                 hint: "restore it, or remove it for a new pair (clients that pin the old certificate need the new pin)")
         }
@@ -114,13 +115,13 @@ package struct ServerCertificate: Sendable {
     }
 
     /// A self-signed certificate that is never stored, for a listener that nobody pins.
-    package static func ephemeral(name: String) throws(IdentityProblem) -> ServerCertificate {
+    package static func ephemeral(name: String) throws(StateProblem) -> ServerCertificate {
         try selfSigned(certificateFile, key: P256.Signing.PrivateKey(), name: name, now: Date())
     }
 
     private static func create(
         _ path: String, key: P256.Signing.PrivateKey, name: String, now: Date
-    ) throws(IdentityProblem) -> ServerCertificate {
+    ) throws(StateProblem) -> ServerCertificate {
         let certificate: ServerCertificate = try selfSigned(path, key: key, name: name, now: now)
         try StateFile.write(Array(certificate.certificatePEM.utf8), to: path, mode: 0o644)
         return certificate
@@ -128,7 +129,7 @@ package struct ServerCertificate: Sendable {
 
     private static func selfSigned(
         _ path: String, key: P256.Signing.PrivateKey, name: String, now: Date
-    ) throws(IdentityProblem) -> ServerCertificate {
+    ) throws(StateProblem) -> ServerCertificate {
         let template = CertificateTemplate(
             commonName: name, use: .leaf([.serverAuth]), alternativeNames: [.dnsName(name)], validDays: validDays)
         let pem: String
@@ -136,7 +137,7 @@ package struct ServerCertificate: Sendable {
             pem = try PEMText.text(
                 template.sign(publicKey: key.publicKey, issuer: nil, issuerKey: Certificate.PrivateKey(key), at: now))
         } catch {
-            throw IdentityProblem(.damaged, at: path, "cannot be created (\(error))", hint: "report this as a bug")
+            throw StateProblem(.damaged, at: path, "cannot be created (\(error))", hint: "report this as a bug")
         }
         let keyPath = path.dropLast(certificateFile.count) + keyFile
         return try ServerCertificate(

@@ -1,6 +1,6 @@
-import Identity
 import NIOSSL
 import Settings
+import StateFiles
 import Support
 
 /// `server.cluster.etcd` with the contents of its files, so that a reload notices a renewed certificate.
@@ -21,7 +21,7 @@ package struct EtcdAccess: Equatable, Sendable {
         func read<Value>(_ key: String, _ path: String?, _ parse: ([UInt8]) throws -> Value) throws -> Value? {
             guard let path else { return nil }
             guard let value = try? parse(environment.files.read(path, limit: 1 << 20).bytes) else {
-                throw IdentityProblem(
+                throw StateProblem(
                     .damaged, at: path, "cannot be used as server.cluster.etcd.\(key)", hint: "name an unencrypted PEM file")
             }
             return value
@@ -32,7 +32,7 @@ package struct EtcdAccess: Equatable, Sendable {
         self.chain = try read("certificate", settings.certificate, NIOSSLCertificate.fromPEMBytes) ?? []
         self.key = try read("key", settings.key) { try NIOSSLPrivateKey(bytes: $0, format: .pem) }
         guard (try? NIOSSLContext(configuration: self.tls)) != nil else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .mismatch, at: "server.cluster.etcd.key", "does not belong to the certificate",
                 hint: "name the key that was issued with it")
         }

@@ -1,7 +1,7 @@
 import ClusterCore
 import Dispatch
-import Identity
 import NIOCore
+import StateFiles
 import Support
 import Synchronization
 import TunnelWire
@@ -23,14 +23,14 @@ final class ClusterDisk: Sendable {
     private let waiting = Mutex(Waiting())
     /// Both are called on the queue's thread.
     private let stored: @Sendable (UInt64) -> Void
-    private let failed: @Sendable (IdentityProblem) -> Void
+    private let failed: @Sendable (StateProblem) -> Void
 
     /// - Parameters:
     ///   - stored: gets the ticket of the record that is on disk, which covers all earlier ones.
     ///   - failed: called for each failed write. The write is retried every second, and no ticket is confirmed meanwhile.
     init(
         file: ClusterFile, id: WireID, stored: @escaping @Sendable (UInt64) -> Void,
-        failed: @escaping @Sendable (IdentityProblem) -> Void
+        failed: @escaping @Sendable (StateProblem) -> Void
     ) {
         self.writer = Mutex(ClusterFileWriter(file: file, id: id))
         self.stored = stored
@@ -67,8 +67,8 @@ final class ClusterDisk: Sendable {
 
     private func work() {
         while let next = self.take() {
-            do throws(IdentityProblem) {
-                try self.writer.withLock { writer throws(IdentityProblem) in try writer.write(next.state) }
+            do throws(StateProblem) {
+                try self.writer.withLock { writer throws(StateProblem) in try writer.write(next.state) }
             } catch {
                 self.failed(error)
                 self.tryAgain(next)

@@ -2,6 +2,7 @@ import ClusterAPI
 import ClusterCore
 import Identity
 import NIOCore
+import StateFiles
 import TunnelWire
 
 /// `cluster.state` in the state directory: the server's term, its vote and its replica of the assignments. Without it the server
@@ -50,7 +51,7 @@ package struct ClusterFile: Sendable {
     /// The state of the previous run; nil if there is none.
     ///
     /// - Parameter mayBeRenamed: accept a file written under another name, which is safe for a server without peers.
-    package func load(mayBeRenamed: Bool = false) throws(IdentityProblem) -> (id: WireID, state: StoredState)? {
+    package func load(mayBeRenamed: Bool = false) throws(StateProblem) -> (id: WireID, state: StoredState)? {
         guard let file = try StateFile.read(self.path, as: .secret(), maximumSize: Self.maximumSize) else { return nil }
         var buffer = ByteBuffer(bytes: file.bytes)
         guard file.bytes.starts(with: Self.journalLine.utf8) else { return try self.load(snapshot: buffer, mayBeRenamed) }
@@ -68,11 +69,11 @@ package struct ClusterFile: Sendable {
     }
 
     /// Throws if a write is bound to fail.
-    package func expectWritable() throws(IdentityProblem) { try StateFile.expectReplaceable(self.path) }
+    package func expectWritable() throws(StateProblem) { try StateFile.expectReplaceable(self.path) }
 
     private func load(
         snapshot: ByteBuffer, journal: ByteBuffer? = nil, _ mayBeRenamed: Bool
-    ) throws(IdentityProblem) -> (id: WireID, state: StoredState) {
+    ) throws(StateProblem) -> (id: WireID, state: StoredState) {
         var buffer = snapshot
         let firstLine = String(decoding: buffer.readableBytesView.prefix(64).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         guard firstLine.hasPrefix(Self.magic), firstLine != Self.magic else {
@@ -80,7 +81,7 @@ package struct ClusterFile: Sendable {
         }
         let format = firstLine.dropFirst(Self.magic.count)
         guard format == "1" || format == "2" else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: self.path, "was written by another version (format \(format))",
                 hint: "start the version that wrote it, or a newer one")
         }
@@ -93,7 +94,7 @@ package struct ClusterFile: Sendable {
 
     private func decode(
         _ body: ByteBuffer, after start: Int, hasRecords: Bool, _ journal: ByteBuffer?, _ mayBeRenamed: Bool
-    ) throws(IdentityProblem) -> (id: WireID, state: StoredState) {
+    ) throws(StateProblem) -> (id: WireID, state: StoredState) {
         var body = body
         body.moveReaderIndex(forwardBy: start)
         let found: (installation: WireID, id: WireID, name: String, state: StoredState)
@@ -110,14 +111,14 @@ package struct ClusterFile: Sendable {
             throw self.damaged("has invalid contents (\(error.detail))")
         }
         guard found.installation == self.installation else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: self.path, "belongs to the state directory of another server (\(found.name))",
                 hint: "restore this server's own file; two servers must never share one")
         }
         guard found.name == self.name else {
             let before = Voter(name: found.name, id: found.id)
             if mayBeRenamed, let state = found.state.renamed(before, to: self.name) { return (found.id, state) }
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: self.path,
                 "belongs to this server under the name \(found.name), and server.name is \(self.name)",
                 hint:
@@ -128,8 +129,8 @@ package struct ClusterFile: Sendable {
         return (found.id, found.state)
     }
 
-    private func damaged(_ what: String) -> IdentityProblem {
-        IdentityProblem(
+    private func damaged(_ what: String) -> StateProblem {
+        StateProblem(
             .damaged, at: self.path, what,
             hint:
                 "move it away: this server then starts without its vote, and gotunnelctl cluster add \(self.name) on another server"
@@ -138,12 +139,12 @@ package struct ClusterFile: Sendable {
 
     /// Replaces the file atomically and syncs it before returning.
     /// - Parameter id: the voter id that belongs to this state.
-    package func write(_ state: StoredState, id: WireID) throws(IdentityProblem) {
+    package func write(_ state: StoredState, id: WireID) throws(StateProblem) {
         try StateFile.write(self.snapshot(of: state, id: id), to: self.path, mode: 0o600)
     }
 
     /// As `write`, in format 3. Returns the length of the file.
-    func startJournal(_ state: StoredState, id: WireID) throws(IdentityProblem) -> Int {
+    func startJournal(_ state: StoredState, id: WireID) throws(StateProblem) -> Int {
         let snapshot = self.snapshot(of: state, id: id)
         let contents = Array(ByteBuffer(integer: UInt32(snapshot.count)).readableBytesView) + snapshot
         let length = Self.journalLine.utf8.count + ClusterJournal.lengthField(0).count + contents.count
@@ -152,7 +153,7 @@ package struct ClusterFile: Sendable {
     }
 
     /// - Parameter length: of the file so far.
-    func append(_ entry: [UInt8], at length: Int) throws(IdentityProblem) {
+    func append(_ entry: [UInt8], at length: Int) throws(StateProblem) {
         let header = (offset: Self.journalLine.utf8.count, bytes: ClusterJournal.lengthField(length + entry.count))
         try StateFile.update(self.path, with: [(length, entry), header])
     }

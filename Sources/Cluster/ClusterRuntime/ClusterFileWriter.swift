@@ -1,7 +1,7 @@
 import ClusterAPI
 import ClusterCore
-import Identity
 import NIOCore
+import StateFiles
 import TunnelWire
 
 /// Writes the successive states of one server to its `ClusterFile`, each as a snapshot or as an entry of the journal.
@@ -26,7 +26,7 @@ package struct ClusterFileWriter: Sendable {
     }
 
     /// The state is on disk when this returns.
-    package mutating func write(_ state: StoredState) throws(IdentityProblem) {
+    package mutating func write(_ state: StoredState) throws(StateProblem) {
         // After a failure the file's contents are unknown, so the next write is a snapshot.
         let journal = self.journal.take()
         guard let records = state.state.records, records.byteCount > Self.journalThreshold else {
@@ -45,7 +45,7 @@ package struct ClusterFileWriter: Sendable {
     }
 
     /// Replaces a journal with a snapshot, so that version 0.2.0 can be started next.
-    package mutating func compact() throws(IdentityProblem) {
+    package mutating func compact() throws(StateProblem) {
         guard let journal = self.journal.take() else { return }
         try self.file.write(journal.state, id: self.id)
     }

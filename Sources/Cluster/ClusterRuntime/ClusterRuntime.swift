@@ -1,9 +1,9 @@
 import ClusterAPI
 import ClusterCore
 import DequeModule
-import Identity
 import Logging
 import NIOCore
+import StateFiles
 import Support
 import Systemd
 import TunnelTransport
@@ -370,7 +370,7 @@ final class ClusterRuntime {
         }
     }
 
-    private func diskFailed(_ problem: IdentityProblem) { self.logDiskFailure("\(problem)") }
+    private func diskFailed(_ problem: StateProblem) { self.logDiskFailure("\(problem)") }
 
     /// Not fatal: streams do not need the disk, and votes and assignments wait for it.
     private func logDiskFailure(_ reason: String) {

@@ -1,5 +1,6 @@
 import Identity
 import Settings
+import StateFiles
 
 extension CertificateTrust {
     /// Trusts the CAs in `file`, restricted by the configured rules.

@@ -1,5 +1,6 @@
 import Identity
 import Settings
+import StateFiles
 import Support
 
 /// Why a daemon cannot start, with the exit code for systemd.
@@ -27,8 +28,8 @@ extension StartupError {
     static func exitCode(for error: any Error) -> Int32 {
         switch error {
         // A full disk or a permission error may be temporary, so the supervisor should retry.
-        case let problem as IdentityProblem where problem.kind == .system: Code.unavailable.rawValue
-        case is SettingsError, is SecretError, is IdentityProblem, is TokenError, is TokenRingError, is NamePatternError:
+        case let problem as StateProblem where problem.kind == .system: Code.unavailable.rawValue
+        case is SettingsError, is SecretError, is StateProblem, is TokenError, is TokenRingError, is NamePatternError:
             Code.configuration.rawValue
         default: Code.internalError.rawValue
         }

@@ -1,6 +1,7 @@
 import Daemon
 import Identity
 import Logging
+import StateFiles
 import TunnelWire
 
 /// What a client keeps across restarts: nothing if its state directory is on a read-only file system, as in a container.

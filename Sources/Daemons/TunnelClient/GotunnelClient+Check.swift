@@ -2,6 +2,7 @@ import Addresses
 import Daemon
 import Identity
 import Settings
+import StateFiles
 import TunnelTransport
 
 extension GotunnelClient {

@@ -2,6 +2,7 @@ import Daemon
 import Foundation
 import Identity
 import Settings
+import StateFiles
 import TLSProviders
 import TunnelTransport
 

@@ -1,8 +1,8 @@
 import Glibc
-import Identity
 import Logging
 import Netlink
 import Settings
+import StateFiles
 
 /// The file `intercepting` in the state directory says that this daemon may have rules in the kernel: with which mark and routing
 /// table, and for what. Rules outlast a crash and a restart; if the configuration has changed meanwhile, nothing else would

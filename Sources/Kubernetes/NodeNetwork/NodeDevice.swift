@@ -1,11 +1,11 @@
 import Addresses
 import AdminModel
-import Identity
 import Logging
 import NIOCore
 import NIOPosix
 import Netlink
 import Settings
+import StateFiles
 import Support
 import Synchronization
 import TunnelPackets

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
-import Identity
 import Settings
+import StateFiles
 import Support
 
 extension ConfigExamples.Kind: ExpressibleByArgument {}

@@ -1,5 +1,5 @@
 import Doctor
-import Identity
+import StateFiles
 import Support
 
 extension DoctorCommand {

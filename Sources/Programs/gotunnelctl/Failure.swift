@@ -4,6 +4,7 @@ import ClusterRecords
 import Identity
 import Provisioning
 import Settings
+import StateFiles
 
 /// A command's failure: a message for standard error and an exit code from sysexits.h.
 struct Failure: Error {
@@ -39,12 +40,12 @@ struct Failure: Error {
         case let error as OptionError: self.init(error.description, exitCode: 64)
         case let error as SecretError: self.init(error.description, exitCode: 78)
         case let error as TokenError: self.init(error.description, exitCode: 78)
-        case let error as IdentityProblem: self.init(error.description, exitCode: Self.exitCode(error.kind))
+        case let error as StateProblem: self.init(error.description, exitCode: Self.exitCode(error.kind))
         default: return nil
         }
     }
 
-    private static func exitCode(_ kind: IdentityProblem.Kind) -> Int32 {
+    private static func exitCode(_ kind: StateProblem.Kind) -> Int32 {
         switch kind {
         case .system: 69
         case .badName: 64

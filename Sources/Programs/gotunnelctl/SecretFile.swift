@@ -1,6 +1,6 @@
 import Glibc
-import Identity
 import Settings
+import StateFiles
 import Support
 
 /// A file with secrets that the operator names. `-` stands for standard output or input.

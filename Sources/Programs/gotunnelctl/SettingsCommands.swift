@@ -3,9 +3,9 @@ import AdminModel
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import Identity
 import Provisioning
 import Settings
+import StateFiles
 import Support
 
 /// `gotunnelctl settings`.

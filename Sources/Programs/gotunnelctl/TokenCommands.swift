@@ -3,6 +3,7 @@ import ArgumentParser
 import Foundation
 import Identity
 import Settings
+import StateFiles
 import Support
 
 /// `gotunnelctl token`.

@@ -1,6 +1,6 @@
 import Daemon
-import Identity
 import Settings
+import StateFiles
 import Support
 import TunnelClient
 import TunnelServer
@@ -56,7 +56,7 @@ package struct ConfigurationCheck: Sendable {
             // The default directory is created by systemd, or depends on where the daemon is started.
             let isInMemory = role == .client && StateFile.isReadOnly(state)
             if !isInMemory, state != self.environment.stateDirectory(for: role) { try StateFile.tryWriting(into: state) }
-        } catch let problem as IdentityProblem where problem.kind == .system && self.environment.userID != 0 {
+        } catch let problem as StateProblem where problem.kind == .system && self.environment.userID != 0 {
             // The service may run as another user, whose state this user cannot read.
             let file = PrintableText.clean(self.path)
             let reason = PrintableText.clean(problem.description)

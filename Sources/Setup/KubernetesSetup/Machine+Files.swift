@@ -1,7 +1,7 @@
 import FoundationEssentials
-import Identity
 import Provisioning
 import Settings
+import StateFiles
 
 extension Machine {
     /// Backups, and files in transit. It is outside the manifests directory, where the kubelet runs every file.

@@ -1,6 +1,6 @@
 import Glibc
-import Identity
 import Provisioning
+import StateFiles
 import Support
 
 /// A directory of dated backups. Several controllers and clusters can share one, because each counts only its own files.

@@ -8,6 +8,7 @@ import FoundationEssentials
 import Identity
 import Provisioning
 import Settings
+import StateFiles
 import Support
 import TunnelServer
 import TunnelWire
@@ -38,13 +39,13 @@ package struct Controller: Sendable {
     }
 
     /// Nil if it has none of a cluster.
-    func stored() throws(IdentityProblem) -> (id: WireID, state: StoredState)? {
+    func stored() throws(StateProblem) -> (id: WireID, state: StoredState)? {
         try Self.stored(of: self.settings.name, in: self.settings.stateDirectory, mayBeRenamed: self.settings.cluster == nil)
     }
 
     static func stored(
         of name: ServerName, in directory: String, mayBeRenamed: Bool
-    ) throws(IdentityProblem) -> (id: WireID, state: StoredState)? {
+    ) throws(StateProblem) -> (id: WireID, state: StoredState)? {
         let installation: WireID? = ClusterFile.installation(in: directory).flatMap { WireID(bytes: $0) }
         let file = ClusterFile(
             directory: directory, name: name, installation: installation ?? WireID(high: 0, low: 0))

@@ -1,8 +1,8 @@
 import FoundationEssentials
 import Glibc
-import Identity
 import Provisioning
 import Settings
+import StateFiles
 
 /// Plans the writing of a backup's files, other than those of the state directory. Planning only reads.
 struct ControllerFiles {

@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import Provisioning
 import Settings
+import StateFiles
 
 /// Reads a controller's files for a backup. It takes whole directories and lists only what to leave out, so a file that a later
 /// version adds is in the backup without a change here.

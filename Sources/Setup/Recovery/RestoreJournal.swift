@@ -1,7 +1,7 @@
 import ClusterAPI
 import FoundationEssentials
-import Identity
 import Provisioning
+import StateFiles
 import TunnelWire
 
 /// `server.restored` beside the configuration: what the last restore changes, and how far it has got. It is written before the

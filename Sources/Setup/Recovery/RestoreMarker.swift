@@ -1,5 +1,5 @@
-import Identity
 import Settings
+import StateFiles
 import TunnelWire
 
 /// `restoring` in the state directory, by which versions before 0.7.0 marked an unfinished restore. It is only read and removed.

@@ -8,6 +8,7 @@ import Daemon
 import Identity
 import Provisioning
 import Settings
+import StateFiles
 import Support
 import TunnelServer
 import TunnelWire

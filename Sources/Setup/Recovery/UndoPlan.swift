@@ -1,8 +1,8 @@
 import ClusterAPI
 import ClusterCore
-import Identity
 import Provisioning
 import Settings
+import StateFiles
 import Support
 import TunnelServer
 import TunnelWire

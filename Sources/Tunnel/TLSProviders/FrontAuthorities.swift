@@ -1,6 +1,6 @@
 import FoundationEssentials
-import Identity
 import NIOSSL
+import StateFiles
 
 /// Certificate authorities for WebSocket fronts, besides the system's.
 package struct FrontAuthorities: Equatable, Sendable {
@@ -11,13 +11,13 @@ package struct FrontAuthorities: Equatable, Sendable {
 
     package init() { self.certificates = [] }
 
-    package init(file: String) throws(IdentityProblem) {
+    package init(file: String) throws(StateProblem) {
         guard let contents = try StateFile.read(file, as: .open, maximumSize: Self.maximumSize) else {
-            throw IdentityProblem(.missing, at: file, "does not exist", hint: "correct the path")
+            throw StateProblem(.missing, at: file, "does not exist", hint: "correct the path")
         }
         self.certificates = (try? NIOSSLCertificate.fromPEMBytes(contents.bytes)) ?? []
         guard !self.certificates.isEmpty else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: file, "holds no PEM certificate", hint: "put the certificate of the front's CA there")
         }
     }

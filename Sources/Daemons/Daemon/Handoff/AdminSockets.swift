@@ -1,9 +1,9 @@
 import Addresses
 import AdminServer
-import Identity
 import Logging
 import NIOCore
 import Settings
+import StateFiles
 import TunnelTransport
 
 /// The admin API's listeners, inherited or new, with their roles for the next handoff.

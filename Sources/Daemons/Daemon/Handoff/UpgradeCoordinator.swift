@@ -1,10 +1,10 @@
 import AdminModel
 import Foundation
 import Glibc
-import Identity
 import Logging
 import NIOCore
 import ServiceLifecycle
+import StateFiles
 import Support
 import Synchronization
 import Systemd

@@ -1,8 +1,8 @@
 import AdminModel
-import Identity
 import Logging
 import NIOPosix
 import Settings
+import StateFiles
 import Support
 import TunnelTransport
 import TunnelWire

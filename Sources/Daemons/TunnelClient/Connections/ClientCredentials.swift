@@ -4,6 +4,7 @@ import Identity
 import NIOCore
 import NodeNetwork
 import Settings
+import StateFiles
 import Support
 import TLSProviders
 import TunnelSession

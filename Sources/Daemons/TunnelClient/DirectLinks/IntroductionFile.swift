@@ -1,9 +1,9 @@
 import Daemon
 import FoundationEssentials
 import Glibc
-import Identity
 import Logging
 import NIOCore
+import StateFiles
 import Support
 import Synchronization
 import TunnelWire

@@ -6,6 +6,7 @@ import Identity
 import Logging
 import NIOCore
 import Settings
+import StateFiles
 import Support
 import Synchronization
 import TunnelTransport

@@ -8,6 +8,7 @@ import Identity
 import Logging
 import NIOCore
 import Settings
+import StateFiles
 import TunnelWire
 
 /// A server's cluster configuration and stored state, loaded before anything runs. A server without peers is a cluster of one.
@@ -77,7 +78,7 @@ struct ClusterPlan {
     }
 
     /// Blocks. It has to precede the first write of the new generation.
-    func updateMarker() throws(IdentityProblem) {
+    func updateMarker() throws(StateProblem) {
         guard self.configuration.isAlone else {
             self.marker.remove()
             return

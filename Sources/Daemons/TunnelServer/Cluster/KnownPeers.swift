@@ -1,8 +1,8 @@
 import Addresses
 import ClusterAPI
 import FoundationEssentials
-import Identity
 import Settings
+import StateFiles
 import TunnelWire
 
 /// The last known addresses of the other servers. Gossip forgets a server that has stopped, and begins empty after a restart;

@@ -1,9 +1,9 @@
 import ClusterAPI
 import ClusterRuntime
 import Daemon
-import Identity
 import Logging
 import Settings
+import StateFiles
 import Synchronization
 import TunnelWire
 

@@ -4,10 +4,10 @@ import ClusterEtcd
 import ClusterRecords
 import ClusterRuntime
 import Daemon
-import Identity
 import Logging
 import NIOCore
 import Settings
+import StateFiles
 import Support
 import Synchronization
 import TunnelTransport

@@ -1,5 +1,5 @@
 import Foundation
-import Identity
+import StateFiles
 import TunnelWire
 
 /// `standalone` in the state directory: says that `cluster.state` was last used without `server.cluster`.
@@ -11,7 +11,7 @@ struct StandaloneMarker {
     init(directory: String) { self.path = "\(directory)/standalone" }
 
     /// - Parameter generation: of the process that starts.
-    func write(id: WireID, generation: UInt64) throws(IdentityProblem) {
+    func write(id: WireID, generation: UInt64) throws(StateProblem) {
         try StateFile.write(Array("\(id) \(generation)\n".utf8), to: self.path, mode: 0o600)
     }
 

@@ -1,6 +1,6 @@
 import ClusterAPI
-import Identity
 import NIOCore
+import StateFiles
 import TunnelWire
 
 /// `workers.history` in the state directory: a format number, a checksum, and a `FleetReport` of all workers.
@@ -12,13 +12,13 @@ struct FleetFile: Sendable {
     init(directory: String) { self.path = "\(directory)/workers.history" }
 
     /// Empty if there is no file.
-    func load() throws(IdentityProblem) -> [String: WorkerHistory] {
+    func load() throws(StateProblem) -> [String: WorkerHistory] {
         guard let file = try StateFile.read(self.path, as: .open, maximumSize: 256 << 20) else { return [:] }
         var buffer = ByteBuffer(bytes: file.bytes)
         guard let (format, checksum) = buffer.readMultipleIntegers(as: (UInt32, UInt64).self), format == Self.format,
             checksum == FNV1a.hash(buffer.readableBytesView), let report = try? FleetReport(message: buffer)
         else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .damaged, at: self.path, "is damaged or of a newer version", hint: "it is rebuilt from the other servers' copies")
         }
         return Dictionary(report.items.map { ($0.name, $0.history) }) { first, _ in first }

@@ -9,6 +9,7 @@ import Logging
 import NIOCore
 import Netlink
 import Settings
+import StateFiles
 import Support
 import TunnelTransport
 import TunnelWire

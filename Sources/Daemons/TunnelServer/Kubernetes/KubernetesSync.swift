@@ -1,10 +1,10 @@
 import Daemon
-import Identity
 import Kubernetes
 import Logging
 import NIOCore
 import Observability
 import Settings
+import StateFiles
 import Support
 
 /// Runs the watch of `server.kubernetes` and keeps the tunnelled Nodes on disk.

@@ -1,4 +1,4 @@
-import Identity
+import StateFiles
 
 /// `tunnelled-nodes.json` in the state directory. Without it, a server that restarts while a worker is offline would treat that
 /// worker as an ordinary Node and dial its private address on the controller's network.

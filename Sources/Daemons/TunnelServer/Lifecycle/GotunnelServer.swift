@@ -9,6 +9,7 @@ import NIOCore
 import NIOPosix
 import ServiceLifecycle
 import Settings
+import StateFiles
 import Support
 import TunnelTransport
 import TunnelWire

@@ -3,6 +3,7 @@ import ClusterRuntime
 import Identity
 import Logging
 import Settings
+import StateFiles
 import TunnelWire
 
 /// Finds what would prevent a start, without starting. Changes nothing, so it can run beside a running server.

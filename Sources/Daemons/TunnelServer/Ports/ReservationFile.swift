@@ -1,5 +1,5 @@
 import ClusterAPI
-import Identity
+import StateFiles
 import TunnelWire
 
 /// `port-reservations.json` in the state directory. A file of its own, so that earlier versions can still read `cluster.state`.
@@ -51,7 +51,7 @@ struct ReservationFile: Sendable {
     var path: String { self.file.path }
 
     /// By client; empty if there is no file, or one that a power cut has left empty.
-    func load() throws(IdentityProblem) -> [String: ReservationRecord] {
+    func load() throws(StateProblem) -> [String: ReservationRecord] {
         let document: Document? = try self.file.load(
             maximumSize: 1 << 30, mayBeEmpty: true,
             hint: "remove it; reservations are learned again from peers and from clients that link")

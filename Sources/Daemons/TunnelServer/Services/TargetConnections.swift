@@ -1,5 +1,5 @@
-import Identity
 import Settings
+import StateFiles
 import Synchronization
 
 /// Shares the connections that a server can have to one target among its clients. Pure.

@@ -1,7 +1,7 @@
 import Addresses
 import Foundation
-import Identity
 import Settings
+import StateFiles
 
 /// `node-network.json` in the state directory. It also says that the kernel may have the device and its rules.
 package struct NodeAssignmentFile: Sendable {

@@ -1,8 +1,8 @@
 import Foundation
 import Glibc
-import Identity
 import Kubernetes
 import Provisioning
+import StateFiles
 import Support
 
 /// Replaces the apiserver's manifest, and puts the old one back if the new apiserver does not become ready, if it has lost the

@@ -1,8 +1,8 @@
 import Addresses
 import FoundationEssentials
-import Identity
 import Provisioning
 import Settings
+import StateFiles
 
 /// The Kubernetes part of setting up and removing a controller. Planning only reads.
 package enum ControllerSteps {

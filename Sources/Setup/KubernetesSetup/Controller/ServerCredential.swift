@@ -1,7 +1,7 @@
 import FoundationEssentials
-import Identity
 import Provisioning
 import Settings
+import StateFiles
 
 /// Creates the server's ServiceAccount, and keeps its kubeconfig in step with the cluster's token and CA.
 struct ServerCredential: Sendable {

@@ -1,7 +1,7 @@
 import AdminClient
 import AdminModel
-import Identity
 import Settings
+import StateFiles
 import Support
 
 /// Plans `gotunnelctl leave`: withdraws from the cluster, stops the daemon and removes what `init` or `join` wrote.

@@ -1,6 +1,6 @@
 import FoundationEssentials
 import Glibc
-import Identity
+import StateFiles
 
 /// Carries out the steps that change files, and remembers enough to undo what it wrote.
 struct FileChanges {

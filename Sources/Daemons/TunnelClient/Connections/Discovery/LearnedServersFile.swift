@@ -1,8 +1,8 @@
 import Daemon
 import FoundationEssentials
-import Identity
 import Logging
 import Settings
+import StateFiles
 
 /// Caches announced servers in the state directory, so that a restarted client whose configured servers are all gone still
 /// finds the others. Errors are never fatal.
@@ -17,7 +17,7 @@ struct LearnedServersFile: Sendable {
 
     /// - Returns: no entries and no problem if the file does not exist; a problem is one line.
     func load() -> (learned: [LearnedServers], problem: String?) {
-        do throws(IdentityProblem) {
+        do throws(StateProblem) {
             // No permission check: it holds no secrets, and tampering can only cause useless dials.
             guard let file = try StateFile.read(self.path, as: .open) else { return ([], nil) }
             switch LearnedServersDocument.decode(file.bytes) {
@@ -31,7 +31,7 @@ struct LearnedServersFile: Sendable {
     }
 
     /// Replaces the file atomically. Entries that do not fit are dropped, least recently heard first.
-    func write(_ learned: [LearnedServers]) throws(IdentityProblem) {
+    func write(_ learned: [LearnedServers]) throws(StateProblem) {
         try StateFile.write(LearnedServersDocument.encode(learned, maximumSize: Self.maximumSize), to: self.path, mode: 0o600)
     }
 }

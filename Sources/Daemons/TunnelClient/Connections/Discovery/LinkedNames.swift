@@ -1,8 +1,8 @@
 import Addresses
 import Daemon
 import FoundationEssentials
-import Identity
 import Logging
+import StateFiles
 
 /// The IP addresses that each DNS name had when a link last worked through it. The name server may be a pod, which starts only once
 /// this worker has a link. Pure.

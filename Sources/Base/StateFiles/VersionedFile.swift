@@ -23,21 +23,21 @@ package struct VersionedFile<Document: VersionedDocument>: Sendable {
     package func load(
         as secrecy: StateFile.Secrecy = .open, maximumSize: Int = StateFile.maximumSize, mayBeEmpty: Bool = false,
         hint: String = "remove it"
-    ) throws(IdentityProblem) -> Document? {
+    ) throws(StateProblem) -> Document? {
         guard let file = try StateFile.read(self.path, as: secrecy, maximumSize: maximumSize) else { return nil }
         if mayBeEmpty, file.bytes.isEmpty { return nil }
         guard let document = try? JSONDecoder().decode(Document.self, from: Data(file.bytes)), document.version == 1,
             document.isValid
-        else { throw IdentityProblem(.damaged, at: self.path, "is damaged or of a newer version", hint: hint) }
+        else { throw StateProblem(.damaged, at: self.path, "is damaged or of a newer version", hint: hint) }
         return document
     }
 
     /// Atomically, for the owner alone.
-    package func save(_ document: Document, isIndented: Bool = true) throws(IdentityProblem) {
+    package func save(_ document: Document, isIndented: Bool = true) throws(StateProblem) {
         let encoder = JSONEncoder()
         if isIndented { encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes] }
         guard let bytes = try? encoder.encode(document) else {
-            throw IdentityProblem(.damaged, at: self.path, "cannot be encoded", hint: "report this as a bug")
+            throw StateProblem(.damaged, at: self.path, "cannot be encoded", hint: "report this as a bug")
         }
         try StateFile.write(Array(bytes) + (isIndented ? [UInt8(ascii: "\n")] : []), to: self.path, mode: 0o600)
     }

@@ -13,7 +13,7 @@ package final class StateLock: Sendable {
     deinit { close(self.descriptor) }
 
     /// Locks `directory`, creating it with mode 0700 if it is missing. Nil if another process holds the lock.
-    package static func acquire(directory: String) throws(IdentityProblem) -> StateLock? {
+    package static func acquire(directory: String) throws(StateProblem) -> StateLock? {
         try StateFile.makeDirectory(directory)
         let descriptor = try self.open(in: directory)
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
@@ -24,13 +24,13 @@ package final class StateLock: Sendable {
     }
 
     /// Throws if the lock file in the existing `directory` cannot be opened. Does not take the lock.
-    package static func tryOpening(directory: String) throws(IdentityProblem) { close(try self.open(in: directory)) }
+    package static func tryOpening(directory: String) throws(StateProblem) { close(try self.open(in: directory)) }
 
-    private static func open(in directory: String) throws(IdentityProblem) -> CInt {
+    private static func open(in directory: String) throws(StateProblem) -> CInt {
         let path = "\(directory)/\(Self.fileName)"
         let descriptor = Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
-            throw IdentityProblem(
+            throw StateProblem(
                 .system, at: path, "cannot be opened: \(String(cString: strerror(errno)))",
                 hint: "make the state directory writable for this user, or name another with state_dir")
         }

@@ -1,5 +1,5 @@
 /// An error about a file, a certificate or a name that prevents startup: what is wrong, where, and how to fix it.
-package struct IdentityProblem: Error, Equatable, CustomStringConvertible {
+package struct StateProblem: Error, Equatable, CustomStringConvertible {
     package enum Kind: Sendable, Equatable {
         /// A system call failed: permissions, no such directory, a full disk.
         case system

@@ -5,6 +5,11 @@ package struct StateFile: Sendable {
     package let path: String
     package let bytes: [UInt8]
 
+    package init(path: String, bytes: [UInt8]) {
+        self.path = path
+        self.bytes = bytes
+    }
+
     /// The contents, with U+FFFD for what is not UTF-8.
     package var text: String { String(decoding: bytes, as: UTF8.self) }
 
@@ -24,7 +29,7 @@ package struct StateFile: Sendable {
     /// - Parameter maximumSize: in bytes.
     package static func read(
         _ path: String, as secrecy: Secrecy = .secret(), maximumSize: Int = StateFile.maximumSize
-    ) throws(IdentityProblem) -> StateFile? {
+    ) throws(StateProblem) -> StateFile? {
         // O_NONBLOCK: a FIFO in place of the file must not hang the start.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
@@ -35,10 +40,10 @@ package struct StateFile: Sendable {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw .system(path, "cannot be inspected", hint: "check the file system") }
         guard status.st_mode & S_IFMT == S_IFREG else {
-            throw IdentityProblem(.damaged, at: path, "is not a regular file", hint: "put a file there, or remove it")
+            throw StateProblem(.damaged, at: path, "is not a regular file", hint: "put a file there, or remove it")
         }
         if case .secret(let exempt) = secrecy, isTooOpen(status, path), !isInside(exempt, path) {
-            throw IdentityProblem(
+            throw StateProblem(
                 .tooOpen, at: path, "holds a secret but its mode is \(octal(status.st_mode & 0o7777)), so others may read it",
                 hint: "chmod 600 it, and replace the secret if others may have read it")
         }
@@ -60,7 +65,7 @@ package struct StateFile: Sendable {
 
     /// Atomically creates or replaces the file at `path`: after a crash it holds either the old bytes or the new ones.
     /// - Parameter isDurable: false spares the wait for the disk, for a file that means nothing once the machine has restarted.
-    package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, isDurable: Bool = true) throws(IdentityProblem) {
+    package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, isDurable: Bool = true) throws(StateProblem) {
         DiskAccess.beginWrite()
         defer { DiskAccess.endWrite() }
         let directory = parent(of: path)
@@ -95,7 +100,7 @@ package struct StateFile: Sendable {
     }
 
     /// Writes into an existing file. Each part is on disk before the next is written.
-    package static func update(_ path: String, with parts: [(offset: Int, bytes: [UInt8])]) throws(IdentityProblem) {
+    package static func update(_ path: String, with parts: [(offset: Int, bytes: [UInt8])]) throws(StateProblem) {
         DiskAccess.beginWrite()
         defer { DiskAccess.endWrite() }
         let descriptor = open(path, O_WRONLY | O_CLOEXEC)
@@ -109,7 +114,7 @@ package struct StateFile: Sendable {
 
     /// Writes to a path that a user has named. As with a shell's redirection, a symbolic link is followed, and a device or FIFO is
     /// written to. A regular file is replaced atomically.
-    package static func write(_ bytes: [UInt8], toUserPath path: String, mode: mode_t) throws(IdentityProblem) {
+    package static func write(_ bytes: [UInt8], toUserPath path: String, mode: mode_t) throws(StateProblem) {
         var status = stat()
         let target = linkTarget(of: path)
         guard stat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG || target.hasPrefix("/proc/") else {
@@ -142,7 +147,7 @@ package struct StateFile: Sendable {
 
     /// Throws if `directory` cannot be created or written to: missing permissions, or a full or read-only disk. Leaves nothing
     /// behind, and does not wait for a slow disk.
-    package static func tryWriting(into directory: String) throws(IdentityProblem) {
+    package static func tryWriting(into directory: String) throws(StateProblem) {
         var missing: [String] = []
         var place = directory
         while !self.exists(place), self.parent(of: place) != place {
@@ -157,7 +162,7 @@ package struct StateFile: Sendable {
     }
 
     /// Throws if the file at `path` could not be replaced. It writes nothing, and so cannot see a quota.
-    package static func expectReplaceable(_ path: String) throws(IdentityProblem) {
+    package static func expectReplaceable(_ path: String) throws(StateProblem) {
         let directory: String = parent(of: path)
         let hint: String = "free disk space, and give this user write access to \(directory)"
         guard access(directory, W_OK) == 0 else { throw .system(path, "cannot be written", hint: hint) }
@@ -177,7 +182,7 @@ package struct StateFile: Sendable {
     }
 
     /// Creates the directory and any missing parents with mode 0700.
-    package static func makeDirectory(_ path: String) throws(IdentityProblem) {
+    package static func makeDirectory(_ path: String) throws(StateProblem) {
         if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
         let above = parent(of: path)
         if errno == ENOENT, above != path {
@@ -188,12 +193,12 @@ package struct StateFile: Sendable {
     }
 
     /// Whether anything is at `path`, even a dangling link.
-    static func exists(_ path: String) -> Bool {
+    package static func exists(_ path: String) -> Bool {
         var status = stat()
         return lstat(path, &status) == 0
     }
 
-    private static func contents(of descriptor: Int32, path: String, maximumSize: Int) throws(IdentityProblem) -> [UInt8] {
+    private static func contents(of descriptor: Int32, path: String, maximumSize: Int) throws(StateProblem) -> [UInt8] {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16 * 1024)
         while true {
@@ -203,7 +208,7 @@ package struct StateFile: Sendable {
             if count == 0 { return bytes }
             bytes.append(contentsOf: chunk[..<count])
             guard bytes.count <= maximumSize else {
-                throw IdentityProblem(
+                throw StateProblem(
                     .damaged, at: path, "is larger than \(maximumSize) bytes", hint: "check that the path names the right file")
             }
         }
@@ -220,7 +225,7 @@ package struct StateFile: Sendable {
         return true
     }
 
-    private static func syncDirectory(_ path: String) throws(IdentityProblem) {
+    private static func syncDirectory(_ path: String) throws(StateProblem) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .system(path, "cannot be opened", hint: "give this user read access") }
         defer { close(descriptor) }
@@ -247,9 +252,9 @@ package struct StateFile: Sendable {
     }
 }
 
-extension IdentityProblem {
+extension StateProblem {
     /// A failed system call; `code` is its `errno`.
-    fileprivate static func system(_ path: String, _ problem: String, code: Int32 = errno, hint: String) -> IdentityProblem {
-        IdentityProblem(.system, at: path, "\(problem) (\(String(cString: strerror(code))))", hint: hint)
+    fileprivate static func system(_ path: String, _ problem: String, code: Int32 = errno, hint: String) -> StateProblem {
+        StateProblem(.system, at: path, "\(problem) (\(String(cString: strerror(code))))", hint: hint)
     }
 }
