@@ -8,14 +8,16 @@ import TunnelWire
 
 @Suite struct StrayNodesTests {
     private func strays(
-        node: String, claims: [String: String], isLinkSource: Bool = false, isNeighbour: Bool = false, earlier: [IPAddress] = []
+        node: String, claims: [String: String], isLinkSource: Bool = false, isNeighbour: Bool = false,
+        earlier: [IPAddress: String] = [:],
+        isOffline: Bool = false
     ) throws -> StrayNodes {
         let shared = try claims.mapValues { text in
             [RouteClaims.SharedAddress(try #require(IPAddress(text)?.node), isLinkSource: isLinkSource)]
         }
         return StrayNodes(
-            nodes: [Node(name: "pi", addresses: [try #require(Host(node))])], sharedAddresses: shared, earlier: earlier
-        ) { _ in isNeighbour }
+            nodes: [Node(name: "pi", addresses: [try #require(Host(node))])], sharedAddresses: shared, earlier: earlier,
+            isOffline: { _ in isOffline }, isNeighbour: { _ in isNeighbour })
     }
 
     @Test(arguments: [
@@ -26,13 +28,15 @@ import TunnelWire
         let strays = try self.strays(
             node: node, claims: ["w1": "192.168.1.10"], isLinkSource: isLinkSource, isNeighbour: isNeighbour)
         #expect(strays.rows.contains { $0.reason?.contains("the worker w1") ?? false } == isStray)
-        #expect(strays.guarded.map(\.description) == (isStray ? [node] : []))
+        let answers = Dictionary(uniqueKeysWithValues: strays.suspects.compactMap(\.address).map { ($0, false) })
+        #expect(strays.guarded(answers: answers).keys.map(\.description) == (isStray ? [node] : []))
     }
 
     @Test(arguments: [false, true]) func aPublicAddressIsGuardedOnlyIfTheLinkComesFromIt(isLinkSource: Bool) throws {
         let strays = try self.strays(node: "198.51.100.7", claims: ["w1": "198.51.100.7"], isLinkSource: isLinkSource)
         #expect(strays.rows.count == 1)
-        #expect(strays.guarded.isEmpty != isLinkSource)
+        #expect(strays.suspects.isEmpty)
+        #expect(strays.guarded(answers: [:]).isEmpty != isLinkSource)
     }
 
     @Test func twoHomesWithOneAddressAreBothNamed() throws {
@@ -40,10 +44,18 @@ import TunnelWire
         #expect(strays.rows.first?.reason?.contains("the worker w1 or w2") == true)
     }
 
-    @Test func aNodeStaysGuardedUntilItIsGone() throws {
-        let address = try #require(IPAddress("192.168.1.10"))
-        #expect(try self.strays(node: "192.168.1.10", claims: [:], earlier: [address]).guarded == [address])
-        #expect(try self.strays(node: "192.168.1.11", claims: [:], earlier: [address]).guarded.isEmpty)
+    @Test(arguments: [(nil, false), (true, false), (false, true)] as [(Bool?, Bool)])
+    func aPrivateAddressIsGuardedOnceNoKubeletAnswersThere(answer: Bool?, isGuarded: Bool) throws {
+        let address = try #require(IPAddress("10.0.1.10"))
+        let strays = try self.strays(node: "10.0.1.10", claims: ["w1": "10.0.1.10"])
+        #expect(strays.guarded(answers: answer.map { [address: $0] } ?? [:]) == (isGuarded ? [address: "w1"] : [:]))
+    }
+
+    @Test(arguments: ["192.168.1.10", "198.51.100.7"]) func aNodeStaysGuardedOnlyWhileItsWorkerIsOffline(node: String) throws {
+        let earlier = [try #require(IPAddress(node)): "w1"]
+        #expect(try self.strays(node: node, claims: [:], earlier: earlier, isOffline: true).guarded(answers: [:]) == earlier)
+        #expect(try self.strays(node: node, claims: [:], earlier: earlier, isOffline: false).guarded(answers: [:]).isEmpty)
+        #expect(try self.strays(node: "10.9.9.9", claims: [:], earlier: earlier, isOffline: true).guarded(answers: [:]).isEmpty)
     }
 
     @Test func theClaimsSurviveTheWireUpToTheirLimit() throws {

@@ -18,7 +18,8 @@ package struct RedundancyStatus: Codable, Sendable, Equatable {
     package var controllers: [String]
     /// On which controller it depends, and what to do; left out unless the state is `pending` or `dependent`.
     package var reason: String?
-    /// Beside a reason: true if all controllers have one address, which may well move to another one; left out otherwise.
+    /// Beside a reason: true if the address in use may well move to another controller, because all of them announce it or none
+    /// does; left out otherwise.
     package var sharedAddress: Bool?
 
     private enum CodingKeys: String, CodingKey { case state, controllers, reason, sharedAddress }

@@ -49,6 +49,9 @@ struct ObstacleText {
     }
 
     private func remedy(forUfw isUfw: Bool) -> String? {
+        let device: String = NodeNetworkSettings.interface
+        // Only its owner closes ufw's way out, so `firewall-sync` leaves that alone.
+        if isUfw, self.end.input == nil, self.end.output == device { return "run \"ufw allow out on \(device)\" there" }
         guard self.missingRules.isEmpty else { return "run gotunnelctl firewall-sync there" }
         guard let (source, port) = self.overlay else { return nil }
         guard !isUfw else { return "run \"ufw allow from \(source) to any port \(port) proto udp\" there" }

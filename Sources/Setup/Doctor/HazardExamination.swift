@@ -58,7 +58,8 @@ struct HazardExamination: Sendable {
                     remedy: "look at the apiserver's proxy, its egress selector and its --kubelet-* flags")
             }
         }
-        let passed = Finding(.kubelet, .ok, "the apiserver reaches the kubelet of \(PrintableText.list(tried.map(\.name), limit: 5))")
+        let passed = Finding(
+            .kubelet, .ok, "the apiserver reaches the kubelet of \(PrintableText.list(tried.map(\.name), limit: 5))")
         let rest = Finding(
             .kubelet, .skipped, "time ran out before the apiserver called \(counted(names.count - tried.count, "kubelet"))",
             remedy: "raise --timeout")

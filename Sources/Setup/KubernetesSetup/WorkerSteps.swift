@@ -67,13 +67,14 @@ package enum WorkerSteps {
             while .now < deadline, NodeRoutes(try await admin.routes()).apiserver == nil {
                 try await Task.sleep(for: .milliseconds(200))
             }
-            guard let apiserver = NodeRoutes(try await admin.routes()).apiserver else {
-                return .skipped("no server has named one")
-            }
-            let line: String = "\(apiserver.host) \(name)"
-            let isThere: Bool = try machine.text(at: "/etc/hosts")?.contains(line) ?? false
+            let routes = NodeRoutes(try await admin.routes())
+            guard let first = routes.apiserver else { return .skipped("no server has named one") }
+            // The kubelet tries each address of a name in turn, so it outlasts the loss of a controller.
+            let lines: [String] = ([first] + routes.controllerApiservers).map { "\($0.host) \(name)" }.withoutDuplicates()
+            let hosts: String = try machine.text(at: "/etc/hosts") ?? ""
+            let isThere: Bool = lines.allSatisfy { hosts.contains($0) }
             var executor = Executor(machine: machine, isDryRun: false, console: nil)
-            try await executor.run([.markedLine(line, in: machine.path("/etc/hosts"))])
+            try await executor.run([.markedLine(lines.joined(separator: "\n"), in: machine.path("/etc/hosts"))])
             return isThere ? .unchanged : .done
         }
     }

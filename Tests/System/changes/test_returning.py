@@ -126,7 +126,13 @@ def test_an_address_counts_once_a_worker_has_reached_it(world):
     move = ["readdress", "--advertise", new]
     world.must("c1", *move)
     restart(world, "c1")
-    wait_for("the command names w1", lambda: f"WARNING: w1 cannot reach {new}:17000" in world.must("c1", *move))
+
+    def refusal():
+        result = world.type("c1", *move)
+        return result.stdout + result.stderr if result.returncode == 69 else ""
+
+    wait_for("the command names w1", lambda: f"w1 cannot reach {new}:17000" in refusal())
+    assert f"readdress --advertise {C1}:17000 --advertise {new}:17000" in " ".join(refusal().split())
     run("internet", "nft delete table ip hoster")
     assert "done       have the workers try this controller's address" in (said := world.must("c1", *move))
     assert "WARNING" not in said

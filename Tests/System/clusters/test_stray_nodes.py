@@ -60,7 +60,7 @@ def test_the_controller_names_the_worker_and_sends_no_overlay_in_the_clear(world
     world["c1"].stop()
     assert not overlay_leaves(HOME)
     world["c1"].start()
-    wait_for("it remembers", lambda: says(world, "raspberrypi has the LAN address of a worker that is offline"))
+    wait_for("it remembers", lambda: says(world, "raspberrypi has the LAN address of the worker w1"))
     assert not overlay_leaves(HOME)
 
     # The operator knows better.
@@ -102,3 +102,32 @@ def test_an_ordinary_node_keeps_its_overlay_although_a_distant_home_has_its_addr
     assert overlay_leaves(HOME, towards="n1")
     assert not says(world, "n1 has the LAN address")
     assert says(world, f"invite n1 --node-ip {HOME}")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("node", ["ubuntu", "vps"])
+def test_a_node_has_its_overlay_again_once_the_worker_is_removed(world, node):
+    world.host("c1", C1)
+    world.init("c1")
+    world.host("vps", VPS)
+    world.join("vps")
+    world.put_node(node, VPS)
+    wait_for("its overlay stays off the internet", lambda: not overlay_leaves(VPS))
+    world["vps"].stop()
+    world.must("c1", "remove", "vps", "--yes")
+    wait_for("its overlay is sent as before the join", lambda: overlay_leaves(VPS))
+
+
+@pytest.mark.long
+def test_a_node_whose_kubelet_answers_keeps_its_overlay(world):
+    set_up(world)
+    run(INTERNET, f"ip address add {HOME}/32 dev lo")
+    with network_namespace(INTERNET), socket.create_server((HOME, 10250)) as kubelet:
+        kubelet.settimeout(30)
+        world.put_node("n1", HOME)
+        kubelet.accept()[0].close()
+        world.site("other", "198.51.100.12", w2="192.168.7.7")
+        world.join("w2")
+        world.put_node("n2", "192.168.7.7")
+        wait_for("a silent Node is recognised", lambda: not overlay_leaves("192.168.7.7"))
+        assert overlay_leaves(HOME)

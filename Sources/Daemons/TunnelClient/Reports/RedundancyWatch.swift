@@ -15,6 +15,8 @@ struct RedundancyWatch {
         /// `client.links`.
         var wanted: Int
         var isWaived = false
+        /// The address of a link that its controller does not announce, such as a balancer's.
+        var unannounced: String?
 
         /// Nil unless all controllers have the same one.
         var sharedAddress: String? {
@@ -38,7 +40,7 @@ struct RedundancyWatch {
         self.dependentSince = since
         var status = RedundancyStatus(
             now - since < Self.gracePeriod ? .pending : .dependent, controllers: direct, reason: Self.reason(links))
-        status.sharedAddress = links.sharedAddress == nil ? nil : true
+        status.sharedAddress = (links.sharedAddress ?? links.unannounced) == nil ? nil : true
         return status
     }
 
@@ -55,6 +57,9 @@ struct RedundancyWatch {
                 "depends on \(sole), and is not dialled by \(names); \(waiver)"
             } else if let own = links.sharedAddress {
                 "depends on \(sole), which alone answers at \(own); if that is meant, or the address fails over, set "
+                    + "redundancy: {workers: false} in the cluster settings"
+            } else if let own = links.unannounced {
+                "depends on \(sole) at \(own), and does not reach \(names); if that address fails over, or this is meant, set "
                     + "redundancy: {workers: false} in the cluster settings"
             } else {
                 "depends on \(sole), and does not reach \(names) at \(PrintableText.list(addresses, limit: 2)); open that port, or "

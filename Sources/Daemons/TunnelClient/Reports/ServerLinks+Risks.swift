@@ -14,6 +14,11 @@ extension ServerLinks {
             let address: HostPort? = self.settings.isDialled ? nil : self.directory.addresses(ofServer: server.name).first
             links.announced.updateValue(address?.description, forKey: server.name)
         }
+        if !self.settings.isDialled, let link = up.first(where: { $0.forwarding == nil }), let name = link.peer?.name {
+            let dialled: [HostPort?] = [link.currentEndpoint.entry, link.currentEndpoint.address]
+            let isAnnounced: Bool = self.directory.addresses(ofServer: name).contains { dialled.contains($0) }
+            links.unannounced = isAnnounced ? nil : "\(link.currentEndpoint.entry)"
+        }
         return self.redundancy.status(of: links, now: self.now)
     }
 

@@ -35,7 +35,7 @@ struct NodeTable: Sendable {
         /// The Nodes that are known to lie outside that network.
         var distantNodes: Set<IPAddress> = []
         /// See `StrayNodes.guarded`.
-        var strayNodes: [IPAddress] = []
+        var strayNodes: [IPAddress: String] = [:]
         var reachesLANHosts: Bool = true
         /// During a live upgrade of this server, its sessions are yet to be resumed, and the LAN does not stand in for them.
         var isUpgrading: Bool = false

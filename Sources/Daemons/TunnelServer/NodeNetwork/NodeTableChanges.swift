@@ -29,7 +29,8 @@ struct NodeTableChanges {
             let new = NodeAddressRecord(value)
             let old: NodeAddressRecord? = self.addresses[holder]
             self.addresses[holder] = new
-            if case .worker(let name) = holder, self.ordinary[name] == nil,
+            // What a worker's Node announces is mapped to the worker's address, so that map changes with it.
+            if case .worker(let name) = holder, self.ordinary[name] == nil, self.basis?.tunnelled.contains(name) != true,
                 [old, new].compactMap({ $0?.address }).allSatisfy({ self.usedRange?.contains($0) ?? false })
             {
                 workers.updateValue(new?.released == nil ? new?.address.node : nil, forKey: name)

@@ -43,7 +43,7 @@ extension ServerNodeNetwork {
                 }
                 return row
             } + self.ipv6Rows(table) + self.controllersWithoutServer(table) + self.nodesWithoutWorker(table)
-            + Self.untoldNodes(table) + StrayNodes(self.routing, earlier: self.nodeDevice?.assignment).rows
+            + Self.untoldNodes(table) + StrayNodes(self.routing, self.store.records, earlier: self.nodeDevice?.assignment).rows
     }
 
     private static func untoldNodes(_ table: NodeTable) -> [RouteRow] {

@@ -36,6 +36,7 @@ struct ServerNodeNetwork: Sendable {
     let writer: RecordWriter
     let announcer: Announcer
     let group: any EventLoopGroup
+    private let strayDialer = StrayDialer()
 
     /// How soon a request that failed, for example without a leader, is repeated.
     private static let retryInterval = Duration.seconds(1)
@@ -77,6 +78,7 @@ struct ServerNodeNetwork: Sendable {
                 await NeighbourDialer(device: device, watcher: watcher, group: self.group).run()
             }
         }
+        let strays = Task { await self.strayDialer.run(group: self.group) { nodes.changes.continuation.yield() } }
         // A task of its own, because an assignment waits for the disks of a quorum, and the other workers' routes must not.
         let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let obstacles = Live<Obstacles>([:])
@@ -97,7 +99,7 @@ struct ServerNodeNetwork: Sendable {
         }
         return Task { [changes] in
             var changes: NodeTableChanges = changes
-            defer { for task in [keeper, introductions, neighbours, assignments] { task.cancel() } }
+            defer { for task in [keeper, introductions, neighbours, strays, assignments] { task.cancel() } }
             for await _ in nodes.changes.stream {
                 self.refresh(nodes, device, &changes, range: range, obstacles: obstacles.current)
                 requests.continuation.yield()
@@ -279,9 +281,10 @@ struct ServerNodeNetwork: Sendable {
         input.apiserverPorts = pinnedPorts.subtracting([6_443]).sorted().map { PortRange($0...$0) }
         input.podPorts = self.nodeDevice?.learned.podPorts ?? []
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
-        input.strayNodes = StrayNodes(routing, earlier: earlier).guarded
+        let strays = StrayNodes(routing, self.store.records, earlier: earlier)
+        input.strayNodes = strays.guarded(answers: self.strayDialer.answers(of: strays.suspects))
         if input.nodes == nil, let earlier {
-            input.strayNodes = earlier.controller?.strayNodes ?? []
+            input.strayNodes = earlier.controller?.strayNodes ?? [:]
             input.isDualStack = earlier.isDualStack
             input.ipv6Hosts = earlier.ipv6Hosts
             input.announced = earlier.announced

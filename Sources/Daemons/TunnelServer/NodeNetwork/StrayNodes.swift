@@ -1,5 +1,7 @@
 import Addresses
 import AdminModel
+import ClusterAPI
+import ClusterRecords
 import Kubernetes
 import Netlink
 import NodeNetwork
@@ -16,33 +18,55 @@ struct StrayNodes {
     let nodes: [Node]
     /// By the workers' names.
     let sharedAddresses: [String: [RouteClaims.SharedAddress]]
-    /// The last value of `guarded`. The overlay is still sent there while the worker is offline, and so claims nothing.
-    let earlier: [IPAddress]
+    /// The last value of `guarded`.
+    let earlier: [IPAddress: String]
+    /// Whether a worker has a node address and no link. It then claims nothing, but the overlay is still sent to its Node.
+    let isOffline: (String) -> Bool
     /// Whether an address is in a subnet of this controller.
     let isNeighbour: (IPAddress) -> Bool
 
-    /// A public address counts only if the worker's link comes from it. Otherwise any worker could cut off a Node at another provider.
-    var guarded: [IPAddress] {
-        let addresses: [IPAddress] = self.nodes.compactMap(\.internalIPv4).filter { address in
-            self.earlier.contains(address) || self.claims(to: address).values.contains { $0.isLinkSource || address.isPrivate }
+    /// The kubelets that `guarded` needs to have dialled.
+    var suspects: Set<HostPort> {
+        Set(
+            self.nodes.compactMap { node in
+                guard let address = node.internalIPv4, address.isPrivate, self.suspect(at: address) != nil else { return nil }
+                return HostPort(host: .address(address), port: node.kubeletPort)
+            })
+    }
+
+    /// By each address, the worker that is taken for that Node.
+    ///
+    /// Any worker can claim the address of an innocent Node, so each claim needs evidence. For 198.51.100.7 it is that the worker's
+    /// link comes from there. For 10.0.1.10 it is that no kubelet answers this controller there, as one in another subnet would.
+    /// - Parameter answers: whether the kubelet at an address has answered. One that is yet to be dialled stays as it was.
+    func guarded(answers: [IPAddress: Bool]) -> [IPAddress: String] {
+        var guarded: [IPAddress: String] = [:]
+        for address in self.nodes.compactMap(\.internalIPv4) {
+            let isLinkSource: Bool = self.claims(to: address).values.contains(where: \.isLinkSource)
+            let isSilent: Bool = answers[address].map { !$0 } ?? (self.earlier[address] != nil)
+            if isLinkSource || isSilent { guarded[address] = self.suspect(at: address) }
         }
-        return Set(addresses.compactMap(\.node)).sorted().map(\.ip)
+        return guarded
     }
 
     var rows: [RouteRow] {
         self.nodes.sorted { $0.name < $1.name }.compactMap { node in
             guard let address = node.internalIPv4 else { return nil }
             let workers: [String] = self.claims(to: address).keys.sorted()
-            guard !workers.isEmpty || self.earlier.contains(address) else { return nil }
-            let worker: String =
-                workers.isEmpty
-                ? "a worker that is offline or has moved" : "the worker " + workers.prefix(3).joined(separator: " or ")
+            let named: [String] = workers.isEmpty ? [self.suspect(at: address)].compactMap(\.self) : workers
+            guard !named.isEmpty else { return nil }
+            let worker: String = "the worker " + named.prefix(3).joined(separator: " or ")
             let reason: String =
                 "the Node \(node.name) has the LAN address of \(worker). If it is that "
                 + "machine, its kubelet has lost its node address, as after installing k3s again: run gotunnelctl join there"
                 + "; if the Node then has another name, run kubectl delete node \(node.name)"
             return RouteRow(destination: "\(address)", kind: .nodeNetwork, reason: reason)
         }
+    }
+
+    private func suspect(at address: IPAddress) -> String? {
+        self.claims(to: address).filter { $0.value.isLinkSource || address.isPrivate }.keys.min()
+            ?? self.earlier[address].flatMap { self.isOffline($0) ? $0 : nil }
     }
 
     /// By the workers' names. A Node at 192.168.1.10 beside this controller is not the worker with that address in a distant home.
@@ -56,10 +80,10 @@ struct StrayNodes {
 }
 
 extension StrayNodes {
-    init(_ routing: RoutingTable, earlier assignment: NodeAssignment?) {
+    init(_ routing: RoutingTable, _ records: Records, earlier assignment: NodeAssignment?) {
         let shared: [String: [RouteClaims.SharedAddress]] = routing.nodes?.sharedAddresses ?? [:]
-        let earlier: [IPAddress] = assignment?.controller?.strayNodes ?? []
-        let suspects: Set<IPAddress> = Set(shared.values.joined().map(\.address.ip) + earlier)
+        let earlier: [IPAddress: String] = assignment?.controller?.strayNodes ?? [:]
+        let suspects: Set<IPAddress> = Set(shared.values.joined().map(\.address.ip) + earlier.keys)
         let all: [Node] = suspects.isEmpty ? [] : routing.watcher?.withView { Array($0.nodes.objects.values) } ?? []
         let nodes: [Node] = all.filter { node in
             guard let address = node.internalIPv4, suspects.contains(address), !node.isControlPlane else { return false }
@@ -67,6 +91,9 @@ extension StrayNodes {
             let owner: NodeTable.Owner = address.node.flatMap { routing.nodes?.owner(of: $0) } ?? .host
             return owner == .host && !routing.isTunnelled(node.name)
         }
-        self.init(nodes: nodes, sharedAddresses: shared, earlier: earlier, isNeighbour: HostNetworks.isOnLink)
+        self.init(
+            nodes: nodes, sharedAddresses: shared, earlier: earlier,
+            isOffline: { records.nodeAddress(of: .worker($0)) != nil && routing.packetCarriers(of: $0).isEmpty },
+            isNeighbour: HostNetworks.isOnLink)
     }
 }

@@ -31,7 +31,7 @@ package struct NodeAssignmentFile: Sendable {
         var provenDefaultRoute: StoredRoute?
         var callers: [String]?
         var peerAliases: [String]?
-        var strayNodes: [String]?
+        var strayNodes: [String: String]?
         var podCIDRs: [String]?
         /// Missing in the file of a version before 0.8.0, which is how the migration knows that it is due.
         var inheritedLANs: [String]?
@@ -100,7 +100,9 @@ package struct NodeAssignmentFile: Sendable {
             var controller = NodeAssignment.Controller(
                 internalIP: Self.addresses([document.internalIP ?? ""]).first, fallbacks: fallbacks,
                 aliases: Self.addresses(document.aliases), peerAliases: Self.addresses(document.peerAliases))
-            controller.strayNodes = Self.addresses(document.strayNodes)
+            for (text, worker) in document.strayNodes ?? [:] {
+                if let address = Self.addresses([text]).first { controller.strayNodes[address] = worker }
+            }
             return .controller(controller)
         }
         if document.hosts.contains(document.address) { return .ordinaryNode(fallbacks: fallbacks) }
@@ -168,7 +170,9 @@ package struct NodeAssignmentFile: Sendable {
         document.podCIDRs = learned.podCIDRs.map(\.description)
         if let controller = assignment.controller {
             document.peerAliases = controller.peerAliases.map(\.description)
-            if !controller.strayNodes.isEmpty { document.strayNodes = controller.strayNodes.map(\.description) }
+            if !controller.strayNodes.isEmpty {
+                document.strayNodes = Dictionary(uniqueKeysWithValues: controller.strayNodes.map { ("\($0)", $1) })
+            }
             document.neighbours = learned.neighbours.map(\.description)
             document.podPorts = learned.podPorts
         } else {

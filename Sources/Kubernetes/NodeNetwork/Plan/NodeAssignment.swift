@@ -22,8 +22,8 @@ package struct NodeAssignment: Sendable, Equatable {
         package var aliases: [IPAddress]
         /// The same of the other controllers.
         package var peerAliases: [IPAddress]
-        /// The InternalIPs of the Nodes that are probably workers whose kubelet has lost its settings.
-        package var strayNodes: [IPAddress] = []
+        /// By the InternalIP of a Node, the worker that it probably is, whose kubelet has lost its settings.
+        package var strayNodes: [IPAddress: String] = [:]
 
         package init(
             internalIP: IPAddress? = nil, fallbacks: [IPAddress] = [], aliases: [IPAddress] = [], peerAliases: [IPAddress] = []

@@ -102,7 +102,8 @@ extension NodeRules {
     /// Node is another machine after all, and in this controller's own network, it keeps its overlay.
     private func strayRules(_ family: Family) -> [Ruleset.Rule] {
         guard let strays = family.plan.assignment.controller?.strayNodes, !strays.isEmpty else { return [] }
-        let toStrays = Statement.destination(in: .init("stray_nodes", family.family, ranges: strays.map { CIDR($0) }))
+        let addresses: [IPAddress] = strays.keys.sorted { $0.description < $1.description }
+        let toStrays = Statement.destination(in: .init("stray_nodes", family.family, ranges: addresses.map { CIDR($0) }))
         let exemptions: [Ruleset.Rule] = Self.exemptions(for: family.plan.privateNetwork, family.family)
         let overlays: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [Self.leak] }
         return (exemptions + overlays).map { [toStrays] + $0 }

@@ -27,8 +27,12 @@ extension SetupTrial {
             return .unasked("there are too many workers")
         }
         let result: Result = trial.result(of: Array(zip(workers, verdicts)))
-        if case .failed = result { return result }
-        unlink(self.machine.pendingMove)
+        switch result {
+        case .failed: break
+        // A worker that was offline this time may be the one that the move cuts off.
+        case .skipped where fleet.machines.contains { $0.role == .worker && $0.state != .online }: break
+        default: unlink(self.machine.pendingMove)
+        }
         return result
     }
 }
@@ -72,9 +76,10 @@ struct AddressTrial: Sendable {
         }
         let addresses: String = self.new.joined(separator: " or ")
         if let (names, reason) = list({ if case .stranded(let reason) = $0 { reason } else { nil } }) {
+            let both: String = (self.givenUp + self.new).withoutDuplicates().map { "--advertise \($0)" }.joined(separator: " ")
             return .failed(
                 "\(names) cannot reach \(addresses) (\(reason)), and would be cut off from this controller without its old address; "
-                    + "keep that, and open or forward the new port, or advertise both")
+                    + "keep that, and open or forward the new port, or advertise both: gotunnelctl readdress \(both)")
         }
         if let (names, reason) = list({ if case .unreached(let reason) = $0 { reason } else { nil } }) {
             return .doubtful(

@@ -13,6 +13,8 @@ extension SetupTrial {
     private static let targetLimit: Int = 8
     /// The kubelet's, the apiserver's and the first NodePort. A firewall at the other end may admit only some of them.
     private static let ports: [Int] = [Node.defaultKubeletPort, 6_443, 30_000]
+    /// Of flannel and Calico, and of Cilium. A cluster that encrypts its overlay needs no other port.
+    private static let wireGuardPorts: [Int] = [51_820, 51_871]
 
     func tryDevice() async throws -> Result {
         let targets: [IPAddress] = Array(try await self.deviceTargets().prefix(Self.targetLimit))
@@ -98,7 +100,7 @@ extension SetupTrial {
             return own.withSockAddr { bind(descriptor, $0, socklen_t($1)) == 0 }
                 && target.withSockAddr { sendto(descriptor, "", 0, 0, $0, socklen_t($1)) < 0 && errno == EPERM }
         }
-        return AdmittedTraffic.overlayPorts.allSatisfy { isStopped(SOCK_DGRAM, IPPROTO_UDP, port: $0) }
+        return (AdmittedTraffic.overlayPorts + Self.wireGuardPorts).allSatisfy { isStopped(SOCK_DGRAM, IPPROTO_UDP, port: $0) }
             && isStopped(SOCK_RAW, IPPROTO_IPIP, port: 0)
     }
 

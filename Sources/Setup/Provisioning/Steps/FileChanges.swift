@@ -76,11 +76,12 @@ struct FileChanges {
     static func replacingMarkedLine(in bytes: [UInt8], with line: String?) -> [UInt8] {
         let newline = UInt8(ascii: "\n")
         var lines = bytes.split(separator: newline, omittingEmptySubsequences: false)
-        let wanted = line.map { ArraySlice(($0 + marker).utf8) }
-        lines.removeAll { $0 != wanted && $0.suffix(marker.utf8.count).elementsEqual(marker.utf8) }
-        if let wanted, !lines.contains(wanted) {
+        let wanted: [ArraySlice<UInt8>] = (line ?? "").split(separator: "\n").map { ArraySlice(($0 + marker).utf8) }
+        lines.removeAll { !wanted.contains($0) && $0.suffix(marker.utf8.count).elementsEqual(marker.utf8) }
+        let missing: [ArraySlice<UInt8>] = wanted.filter { !lines.contains($0) }
+        if !missing.isEmpty {
             if let last = lines.last, last.isEmpty { lines.removeLast() }
-            lines += [wanted, []]
+            lines += missing + [[]]
         }
         return Array(lines.joined(separator: [newline]))
     }
