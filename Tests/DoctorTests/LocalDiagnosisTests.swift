@@ -47,9 +47,9 @@ import Testing
 
     @Test func congestionControl() {
         func finding(_ setting: String, inUse: String?, allowed: [String] = [], available: [String] = []) -> Finding {
-            let host = ResourceFacts(
+            let resources = ResourceFacts(
                 defaultCongestionControl: "cubic", allowedCongestionControl: allowed, availableCongestionControl: available)
-            return HostDiagnosis.congestion(setting: setting, inUse: inUse, host: host)
+            return MachineDiagnosis.congestion(setting: setting, inUse: inUse, resources: resources)
         }
         #expect(finding("auto", inUse: "bbr").says(.ok, "bbr"))
         #expect(finding("system", inUse: nil).says(.ok, "cubic"))
@@ -61,9 +61,9 @@ import Testing
 
     @Test func limits() {
         func findings(_ daemon: DaemonFacts = server(), _ change: (inout ResourceFacts) -> Void = { _ in }) -> [Finding] {
-            var host = ResourceFacts(descriptorLimit: 10_000)
-            change(&host)
-            return HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: 10, stateDirectory: "/state")
+            var resources = ResourceFacts(descriptorLimit: 10_000)
+            change(&resources)
+            return MachineDiagnosis.limits(daemon: daemon, resources: resources, clientLimit: 10, stateDirectory: "/state")
         }
         #expect(findings().map(\.status) == [.ok])
         #expect(findings(server { $0.process = process(descriptors: 8_000) }).blames(.limits, .warning, "8000 of 10000"))
@@ -82,7 +82,7 @@ import Testing
     func expiry(daysLeft: Double, lifetime: Double?, status: Finding.Status) {
         func time(_ days: Double) -> Timestamp { Timestamp(seconds: (1_000 + days) * 86_400) }
         let expiry = Expiry(subject: "a.crt", date: time(daysLeft), start: lifetime.map { time(daysLeft - $0) }, remedy: "")
-        #expect(HostDiagnosis.expiry([expiry], isComplete: true, now: time(0)).map(\.status) == [status])
+        #expect(MachineDiagnosis.expiry([expiry], isComplete: true, now: time(0)).map(\.status) == [status])
     }
 
     @Test func aTokensExpiryIsReadFromItsClaims() {

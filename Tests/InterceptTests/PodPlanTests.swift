@@ -34,11 +34,11 @@ import TunnelWire
     }
 
     private func plan(onHostWith address: String, in subnet: String, gateway: String? = nil) throws -> PodPlan {
-        let host = HostNetworks(
+        let networks = MachineNetworks(
             addresses: [.init(try #require(IPAddress(address)), subnet: try #require(CIDR(subnet)))],
             gateways: Set(gateway.flatMap { IPAddress($0) }.map { [$0] } ?? []))
         return PodPlan(
-            node: "w2", tables: [Dictionary(uniqueKeysWithValues: Self.routes.map { ($0.destination, $0) })], host: host)
+            node: "w2", tables: [Dictionary(uniqueKeysWithValues: Self.routes.map { ($0.destination, $0) })], networks: networks)
     }
 
     @Test(arguments: [

@@ -2,7 +2,7 @@ import MachineSetup
 import Provisioning
 import Settings
 
-/// What an operator types on a `FakeHost`. Each run makes its goal from the files as they are then, as gotunnelctl does.
+/// What an operator types on a `FakeMachine`. Each run makes its goal from the files as they are then, as gotunnelctl does.
 enum Command: Sendable {
     case initialise(port: Int)
     /// The token is also the invitation's text.
@@ -10,34 +10,34 @@ enum Command: Sendable {
     case joinAgain(proxy: String)
 
     private struct Invited: Admission {
-        let host: FakeHost
+        let target: FakeMachine
         let token: String
         let expectedRecord: SetupRecord
         let checks: [Step]
         let dialledPort: Int?
 
         func ask() async throws -> SetupChange {
-            let enrol = Step.task("enrol") { [host, token] in
-                host.state.withLock { _ = $0.validTokens.insert(token) }
+            let enrol = Step.task("enrol") { [target, token] in
+                target.state.withLock { _ = $0.validTokens.insert(token) }
                 return .done
             }
-            let pending: String = self.host.machine.pendingJoin(of: .client)
-            try await self.host.run(
+            let pending: String = self.target.machine.pendingJoin(of: .client)
+            try await self.target.run(
                 [.file(pending, contents: "invitation \(self.token) m1\n", mode: 0o600, ifDifferent: .replace), enrol],
                 reportingTo: FakeOperator())
-            return Command.change(try .worker(self.host.files, record: self.expectedRecord, token: self.token))
+            return Command.change(try .worker(self.target.files, record: self.expectedRecord, token: self.token))
         }
     }
 
     var role: Role { if case .initialise = self { .server } else { .client } }
 
-    func run(on host: FakeHost, fault: (kind: FakeHost.Fault, step: Int)? = nil) async throws {
-        host.beginCommand(fault: fault)
-        let existing: Installation = try host.files
-        try await SetupProcedure(existing, host: host, console: FakeOperator()).reach(self.goal(over: existing, on: host))
+    func run(on target: FakeMachine, fault: (kind: FakeMachine.Fault, step: Int)? = nil) async throws {
+        target.beginCommand(fault: fault)
+        let existing: Installation = try target.files
+        try await SetupProcedure(existing, target: target, console: FakeOperator()).reach(self.goal(over: existing, on: target))
     }
 
-    private func goal(over existing: Installation, on host: FakeHost) throws -> SetupGoal {
+    private func goal(over existing: Installation, on target: FakeMachine) throws -> SetupGoal {
         switch self {
         case .initialise(let port):
             let addresses = try ControllerAddresses(.init(advertise: ["203.0.113.11:\(port)"]))
@@ -50,7 +50,7 @@ enum Command: Sendable {
             guard existing.record?.origin != origin else {
                 return .planned(Self.change(try .worker(existing, record: record, token: token)))
             }
-            return .invited(Invited(host: host, token: token, expectedRecord: record, checks: checks, dialledPort: port))
+            return .invited(Invited(target: target, token: token, expectedRecord: record, checks: checks, dialledPort: port))
         case .joinAgain(let proxy):
             guard let record = existing.record, let token = existing.secret else { throw SetupError(.usage, "it has not joined") }
             return .planned(Self.change(try .worker(existing, record: record, token: token, proxy: ProxySettings(proxy))))

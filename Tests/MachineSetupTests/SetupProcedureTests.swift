@@ -25,22 +25,23 @@ import Testing
 
     static let mistakes: [Story] = [
         Story(
-            testDescription: "a taken port", earlier: .initialise(port: 17_000), command: .initialise(port: FakeHost.takenPort)),
-        Story(testDescription: "a dead proxy", earlier: .join(token: "one"), command: .joinAgain(proxy: FakeHost.deadProxy)),
+            testDescription: "a taken port", earlier: .initialise(port: 17_000), command: .initialise(port: FakeMachine.takenPort)
+        ),
+        Story(testDescription: "a dead proxy", earlier: .join(token: "one"), command: .joinAgain(proxy: FakeMachine.deadProxy)),
     ]
 
-    private func onMachine<Result>(of story: Story, _ body: (FakeHost) async throws -> Result) async throws -> Result {
+    private func onMachine<Result>(of story: Story, _ body: (FakeMachine) async throws -> Result) async throws -> Result {
         try await TemporaryFolder.with { folder in
-            let host = FakeHost(story.command.role, root: folder.path)
-            try await story.earlier?.run(on: host)
-            return try await body(host)
+            let target = FakeMachine(story.command.role, root: folder.path)
+            try await story.earlier?.run(on: target)
+            return try await body(target)
         }
     }
 
     private func steps(of story: Story) async throws -> [String] {
-        try await self.onMachine(of: story) { host in
-            try? await story.command.run(on: host)
-            return host.steps
+        try await self.onMachine(of: story) { target in
+            try? await story.command.run(on: target)
+            return target.steps
         }
     }
 
@@ -55,19 +56,19 @@ import Testing
             ])
     }
 
-    @Test(arguments: stories, [FakeHost.Fault.failure, .interruption, .kill])
-    func whereverItEndsTheMachineIsKeptAndARepetitionFinishes(story: Story, fault: FakeHost.Fault) async throws {
+    @Test(arguments: stories, [FakeMachine.Fault.failure, .interruption, .kill])
+    func whereverItEndsTheMachineIsKeptAndARepetitionFinishes(story: Story, fault: FakeMachine.Fault) async throws {
         for (index, step) in try await self.steps(of: story).enumerated() {
-            try await self.onMachine(of: story) { host in
+            try await self.onMachine(of: story) { target in
                 await #expect(throws: (any Error).self, "\(step)") {
-                    try await story.command.run(on: host, fault: (fault, index))
+                    try await story.command.run(on: target, fault: (fault, index))
                 }
-                if story.earlier != nil, fault != .kill { #expect(host.isReachable, "\(step)") }
+                if story.earlier != nil, fault != .kill { #expect(target.isReachable, "\(step)") }
 
-                try await story.command.run(on: host)
-                let files: Installation = try host.files
-                let state: FakeHost.State = host.state.withLock { $0 }
-                #expect(host.isReachable && host.steps.last == "last", "\(step)")
+                try await story.command.run(on: target)
+                let files: Installation = try target.files
+                let state: FakeMachine.State = target.state.withLock { $0 }
+                #expect(target.isReachable && target.steps.last == "last", "\(step)")
                 #expect(state.running?.configuration == files.configuration && state.running?.secret == files.secret, "\(step)")
                 #expect(files.pendingJoin == nil && state.validTokens.isSubset(of: [files.secret ?? ""]), "\(step)")
             }
@@ -78,51 +79,51 @@ import Testing
     func aMistakeIsUndoneAndCtrlCStrandsNothing(story: Story) async throws {
         let count: Int = try await self.steps(of: story).count
         for index in 0...count {
-            try await self.onMachine(of: story) { host in
-                let before: Installation = try host.files
-                await #expect(throws: (any Error).self) { try await story.command.run(on: host, fault: (.interruption, index)) }
-                #expect(host.isReachable, "after \(host.steps)")
-                #expect(try host.files.configuration == before.configuration && host.files.record == before.record)
+            try await self.onMachine(of: story) { target in
+                let before: Installation = try target.files
+                await #expect(throws: (any Error).self) { try await story.command.run(on: target, fault: (.interruption, index)) }
+                #expect(target.isReachable, "after \(target.steps)")
+                #expect(try target.files.configuration == before.configuration && target.files.record == before.record)
             }
         }
     }
 
     @Test func aWaitThatTimesOutShowsTheDaemonsOwnError() async throws {
         let story: Story = Self.newWorker
-        try await self.onMachine(of: story) { host in
-            host.state.withLock { $0.exitsAfterStart = true }
-            let error = await #expect(throws: SetupError.self) { try await story.command.run(on: host) }
+        try await self.onMachine(of: story) { target in
+            target.state.withLock { $0.exitsAfterStart = true }
+            let error = await #expect(throws: SetupError.self) { try await story.command.run(on: target) }
             #expect(error?.description.contains("gotunnel-client has ended (all servers refused it)") == true)
         }
     }
 
     @Test func afterAFailedTrialNothingDependsOnTheDaemonButTheWayInIsOpened() async throws {
-        try await self.onMachine(of: Self.newWorker) { host in
-            host.state.withLock { $0.failsTrial = true }
-            let error = await #expect(throws: SetupError.self) { try await Self.newWorker.command.run(on: host) }
-            #expect(host.steps.suffix(2) == ["try", "rescue"])
+        try await self.onMachine(of: Self.newWorker) { target in
+            target.state.withLock { $0.failsTrial = true }
+            let error = await #expect(throws: SetupError.self) { try await Self.newWorker.command.run(on: target) }
+            #expect(target.steps.suffix(2) == ["try", "rescue"])
             #expect(error?.kind == .unavailable && error?.description.hasSuffix("go back with gotunnelctl leave") == true)
         }
     }
 
     @Test func aDeclinedQuestionDoesNotUseUpTheInvitationButADeclinedOfferGoesOn() async throws {
-        try await self.onMachine(of: Self.dialledWorker) { host in
+        try await self.onMachine(of: Self.dialledWorker) { target in
             let asking = Command.join(token: "one", dialledAt: 17_100, checks: [.confirm(question: "Go on?", details: "")])
-            await #expect(throws: SetupError.cancelled) { try await asking.run(on: host) }
-            #expect(host.steps == ["Go on?"])
+            await #expect(throws: SetupError.cancelled) { try await asking.run(on: target) }
+            #expect(target.steps == ["Go on?"])
             let change = Step.task("change") { throw SetupError(.unavailable, "it ran") }
             try await Command.join(
                 token: "one", checks: [.offer(change, question: "Change?", details: "", otherwise: "declined")]
-            ).run(on: host)
+            ).run(on: target)
         }
     }
 
     @Test func aRefusedJoinClosesThePortThatWasOpenedForIt() async throws {
         let story: Story = Self.dialledWorker
         let index: Int = try #require(try await self.steps(of: story).firstIndex(of: "enrol"))
-        try await self.onMachine(of: story) { host in
-            await #expect(throws: SetupError.self) { try await story.command.run(on: host, fault: (.failure, index)) }
-            #expect(host.steps.first == "open only [17100]" && host.state.withLock { $0.openPorts.isEmpty })
+        try await self.onMachine(of: story) { target in
+            await #expect(throws: SetupError.self) { try await story.command.run(on: target, fault: (.failure, index)) }
+            #expect(target.steps.first == "open only [17100]" && target.state.withLock { $0.openPorts.isEmpty })
         }
     }
 }

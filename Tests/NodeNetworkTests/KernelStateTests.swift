@@ -8,7 +8,7 @@ import Testing
 
 /// The texts in `Tests/Golden/kernel-state` let a review see what a change does to the kernel. `GOTUNNEL_RECORD=1` rewrites them.
 @Suite struct KernelStateTests {
-    enum Host: String, CaseIterable {
+    enum Example: String, CaseIterable {
         case plainWorker = "plain-worker"
         /// It has a public Node, one LAN host and no default route.
         case crowdedWorker = "crowded-worker"
@@ -44,10 +44,10 @@ import Testing
         }
     }
 
-    @Test(arguments: Host.allCases) func aTypicalHostHasTheRecordedState(host: Host) throws {
+    @Test(arguments: Example.allCases) func aTypicalMachineHasTheRecordedState(example: Example) throws {
         let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        let file = tests.appending(path: "Golden/kernel-state/\(host.rawValue).txt")
-        let text = host.machine.state.text
+        let file = tests.appending(path: "Golden/kernel-state/\(example.rawValue).txt")
+        let text = example.machine.state.text
         if ProcessInfo.processInfo.environment["GOTUNNEL_RECORD"] != nil {
             try text.write(to: file, atomically: true, encoding: .utf8)
         }
@@ -55,16 +55,16 @@ import Testing
         #expect(text.split(separator: "\n").difference(from: recorded.split(separator: "\n")).map(\.self) == [])
     }
 
-    @Test(arguments: Host.allCases) func aDestinationHasOneRouteIntoTheDevice(host: Host) {
-        let state = host.machine.state
+    @Test(arguments: Example.allCases) func aDestinationHasOneRouteIntoTheDevice(example: Example) {
+        let state = example.machine.state
         for case let family? in [state.ipv4, state.ipv6] {
             let routes = family.routing.routes.filter { $0.table != Route.mainTable && $0.interface == nil }
             #expect(Set(routes.map(\.destination)).count == routes.count)
         }
     }
 
-    @Test(arguments: [Host.plainWorker, .crowdedWorker, .dualStackWorker]) func aLinkSkipsEveryTable(host: Host) throws {
-        let state = host.machine.state
+    @Test(arguments: [Example.plainWorker, .crowdedWorker, .dualStackWorker]) func aLinkSkipsEveryTable(example: Example) throws {
+        let state = example.machine.state
         for case let rules? in [state.ipv4.routing.rules, state.ipv6?.routing.rules] {
             let forLinks = rules.filter { $0.mark == state.input.linkMark }
             for lookup in rules where lookup.table != nil {

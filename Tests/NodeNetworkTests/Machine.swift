@@ -31,14 +31,14 @@ struct Machine {
             .worker(hostPorts: [:]), address: ip("198.19.0.1"), ranges: [NodeNetworkSettings.defaultCIDR],
             hosts: [ip("10.0.0.11"), ip("198.19.255.254")]),
         links: NodeInput.Links(servers: [endpoint("203.0.113.11:17000")]))
-    var networks = HostNetworks()
+    var networks = MachineNetworks()
     var interfaceNames: [UInt32: String] = [:]
-    var routes: [HostFacts.OwnRoute] = []
-    var defaultRoute = HostFacts.DefaultRoute.present
+    var routes: [MachineFacts.OwnRoute] = []
+    var defaultRoute = MachineFacts.DefaultRoute.present
     var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
-    var tunnelDevices: [HostFacts.TunnelDevice] = []
+    var tunnelDevices: [MachineFacts.TunnelDevice] = []
     var ciliumPodRanges: [CIDR] = []
-    var connectivity = HostFacts.Connectivity.online
+    var connectivity = MachineFacts.Connectivity.online
     var priorities = RulePriorities()
 
     init(address: String = "192.168.1.10", gateway: String = "192.168.1.1") {
@@ -106,8 +106,8 @@ struct Machine {
         for pattern in patterns { self.input.statedRoles[InterfacePattern(pattern)] = role }
     }
 
-    func facts(_ family: AddressFamily = .ipv4) -> HostFacts {
-        HostFacts(
+    func facts(_ family: AddressFamily = .ipv4) -> MachineFacts {
+        MachineFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             routerInterfaces: Set(self.routes.filter(\.destination.isDefault).flatMap(\.interfaces)).sorted(),
             tunnelDevices: self.tunnelDevices,

@@ -36,9 +36,9 @@ import Testing
         #expect(RulePriorities(among: others + self.machine.state.ipv4.routing.rules, table: 17_000) == self.machine.priorities)
     }
 
-    @Test(arguments: [HostFacts.Connectivity.online, .offline, .neverOnline], [HostFacts.DefaultRoute.present, .missing])
+    @Test(arguments: [MachineFacts.Connectivity.online, .offline, .neverOnline], [MachineFacts.DefaultRoute.present, .missing])
     mutating func onlyAMachineThatIsOnlineWithoutADefaultRouteGetsOne(
-        connectivity: HostFacts.Connectivity, defaultRoute: HostFacts.DefaultRoute
+        connectivity: MachineFacts.Connectivity, defaultRoute: MachineFacts.DefaultRoute
     ) throws {
         self.machine.assignment.isDualStack = true
         self.machine.connectivity = connectivity
@@ -69,7 +69,7 @@ import Testing
         #expect(self.machine.state.ipv4.rows().filter { $0.reason != nil }.map(\.state) == [.ok])
     }
 
-    @Test func aNetworkOfTheHostInsideTheRangeStaysTheHosts() {
+    @Test func aNetworkOfTheMachineInsideTheRangeKeepsItsRoute() {
         var machine = Machine.controller()
         machine.assignment.address = ip("198.19.0.1")
         machine.add("198.19.128.1", length: 17, on: "eth1")

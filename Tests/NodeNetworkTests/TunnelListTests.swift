@@ -38,11 +38,11 @@ import Testing
         #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "10.244.2.11"].map(cidr))
     }
 
-    @Test mutating func aListedHostEntersWhateverTheUplinkAndTheCNIsPoolAre() throws {
+    @Test mutating func aLANHostEntersWhateverTheUplinkAndTheCNIsPoolAre() throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
         self.machine.assignment.podRanges = [cidr("10.0.0.0/8")]
-        for connectivity in [HostFacts.Connectivity.online, .offline, .neverOnline] {
-            for defaultRoute in [HostFacts.DefaultRoute.present, .blocked, .missing] {
+        for connectivity in [MachineFacts.Connectivity.online, .offline, .neverOnline] {
+            for defaultRoute in [MachineFacts.DefaultRoute.present, .blocked, .missing] {
                 self.machine.connectivity = connectivity
                 self.machine.defaultRoute = defaultRoute
                 #expect(try self.lanEntry().way == .tunnel)
@@ -64,14 +64,14 @@ import Testing
         (["10.0.0.11:17000"], false), (["10.0.0.11:17000", "203.0.113.11:17000"], true),
         (["10.0.0.11:17000", "c2.example.com:17000"], true), (["172.16.0.1:17000"], true),
     ])
-    mutating func onlyLinksThatAreAllPrivateLeaveAListedHostToTheDefaultRoute(servers: [String], entersTunnel: Bool) throws {
+    mutating func onlyLinksThatAreAllPrivateLeaveALANHostToTheDefaultRoute(servers: [String], entersTunnel: Bool) throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
         self.machine.input.links = .init(servers: Set(servers.map(endpoint)))
         self.machine.linkByDefaultRoute()
         #expect(try (self.lanEntry().way == .tunnel) == entersTunnel)
     }
 
-    @Test mutating func onlyTheDefaultRouteThatHasCarriedALinkKeepsAListedHost() throws {
+    @Test mutating func onlyTheDefaultRouteThatHasCarriedALinkKeepsALANHost() throws {
         self.machine.assignment.lanHosts = [lanHost("10.0.5.50", 514)]
         self.machine.dial("10.0.0.11:17000")
         let withoutVPN = [
@@ -112,8 +112,8 @@ import Testing
         #expect(self.machine.list.exemptions.dropFirst() == [.init(target: .nodePort(8_443), senders: .machineAndContainers)])
     }
 
-    @Test(arguments: [HostFacts.DefaultRoute.present, .missing])
-    mutating func aLinkIsKeptOutOfTheDeviceEvenAsTheRouteOfLastResortGoes(defaultRoute: HostFacts.DefaultRoute) {
+    @Test(arguments: [MachineFacts.DefaultRoute.present, .missing])
+    mutating func aLinkIsKeptOutOfTheDeviceEvenAsTheRouteOfLastResortGoes(defaultRoute: MachineFacts.DefaultRoute) {
         self.machine.assignment.hosts = [ip("203.0.113.11")]
         self.machine.defaultRoute = defaultRoute
         let output = self.machine.state.ruleset.chains.first { $0.name == "default_output" }

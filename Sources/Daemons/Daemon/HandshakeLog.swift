@@ -3,7 +3,7 @@ import Observability
 import Systemd
 import TunnelTransport
 
-/// Logs failed handshakes, at most once a minute for each kind and address, so that remote hosts cannot flood the log.
+/// Logs failed handshakes, at most once a minute for each kind and address, so that remote machines cannot flood the log.
 package struct HandshakeLog: HandshakeObserver {
     private let logger: Logger
     private let limiter = OncePer(interval: .seconds(60))

@@ -5,18 +5,18 @@ import Settings
 /// The nftables rulesets that divert traffic to the transparent listeners.
 ///
 /// `prerouting` and `output` run just after kube-proxy's DNAT (priority -100), so they see real endpoints, and they leave the
-/// destination as it is, so NetworkPolicy does too. `output` only marks the host's own packets; policy routing then sends them
+/// destination as it is, so NetworkPolicy does too. `output` only marks the machine's own packets; policy routing then sends them
 /// through `lo` into `prerouting`, where TPROXY assigns them to the listener. Only a packet's destination leads to a listener,
 /// never a mark, which any program can set.
 ///
 /// With br_netfilter, `prerouting` runs while the packet is still on the bridge, and the socket that TPROXY assigns is dropped on
 /// the way to the IP layer. br_netfilter then skips the IP layer's prerouting hooks with a hook of the lowest priority. `bridged`
 /// has the same priority, so it runs before that hook if it was registered later, and assigns the socket again. Otherwise `input`
-/// drops the packet, which a listener of the host on the same port would get, and its counter makes `KernelRules` register the
+/// drops the packet, which a listener of the machine on the same port would get, and its counter makes `KernelRules` register the
 /// chains again.
 ///
 /// firewalld's `IPv6_rpfilter`, at priority 10, passes over packets on `lo`, but on recent kernels only while they have no socket. So
-/// `looped` assigns the host's own IPv6 packets after that.
+/// `looped` assigns the machine's own IPv6 packets after that.
 package struct InterceptRules: Sendable {
     package static let apiserverTable = "gotunnel"
     package static let podTable = "gotunnel_pods"

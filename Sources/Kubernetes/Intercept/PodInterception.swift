@@ -47,7 +47,7 @@ package final class PodInterception: Sendable {
     }
 
     private func follow(_ enforcer: RuleEnforcer) async {
-        var watch = HostWatch()
+        var watch = NetworksWatch()
         var input = Input?.none
         for await _ in self.checksDue.stream {
             let isNewHost = watch.refresh()
@@ -55,10 +55,10 @@ package final class PodInterception: Sendable {
             input = newInput ?? input
             guard isNewHost || newInput != nil else { continue }
             guard let (tables, links) = input else {
-                self.dropHarmfulRules(enforcer, host: watch.host)
+                self.dropHarmfulRules(enforcer, networks: watch.networks)
                 continue
             }
-            let plan = PodPlan(node: self.node, tables: tables, links: links, host: watch.host)
+            let plan = PodPlan(node: self.node, tables: tables, links: links, networks: watch.networks)
             let ranges = plan.ranges
             let kubelets = plan.kubelets
             self.current.withLock { $0 = (plan, ranges.count + kubelets.count) }
@@ -74,17 +74,17 @@ package final class PodInterception: Sendable {
 
     /// The previous process's rules stay until the servers send the pod routes. If the machine has since moved into one of their
     /// ranges, say to a LAN at 10.42.1.0/24, those rules would keep it from reaching a server, so they are removed.
-    private func dropHarmfulRules(_ enforcer: RuleEnforcer, host: HostNetworks) {
+    private func dropHarmfulRules(_ enforcer: RuleEnforcer, networks: MachineNetworks) {
         let routing = PolicyRouting(enforcer.settings, hasIPv6: enforcer.hasIPv6)
         // Routes that cannot be listed cannot be removed either.
         let ranges = ((try? routing.destinations(of: .pods)) ?? []).filter { $0 != CIDR($0.network) }
-        guard host.ranges.contains(where: { ranges.contains(where: $0.overlaps) }) else { return }
+        guard networks.ranges.contains(where: { ranges.contains(where: $0.overlaps) }) else { return }
         enforcer.set(enforcer.builder.pods(in: [], kubelets: []))
     }
 
     /// Why a stream of the pod network must not be dialled from this machine; nil if it may be. Not for the kubelet.
     package func refusal(toDial target: HostPort, from source: HostPort?) -> Refusal? {
-        if target.address.map(HostNetworks.isOwn) != false {
+        if target.address.map(MachineNetworks.isOwn) != false {
             return Refusal(.forbidden, "\(target.host) is an address of the host \(self.node), not of a pod")
         }
         guard let address = source?.address, let plan = self.plan, plan.isShadowed(address) else { return nil }

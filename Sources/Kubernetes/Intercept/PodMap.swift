@@ -30,7 +30,7 @@ package struct PodMap: Sendable {
     }
 
     func ranges(overlapping other: CIDR) -> [CIDR] {
-        // Most of a host's networks are single addresses, and with IPVS there is one for each Service.
+        // Most of a machine's networks are single addresses, and with IPVS there is one for each Service.
         guard self.lengths.allSatisfy({ $0 <= other.length }) else { return self.ranges.keys.filter(other.overlaps) }
         return self.lengths.map { CIDR(around: other.network, length: $0) }.filter { self.ranges[$0] != nil }
     }

@@ -18,39 +18,41 @@ package struct PodPlan: Sendable {
     /// This Node's podCIDRs. Without one, its connections have no source address and nothing is intercepted.
     private let own: [(key: CIDR, value: PodRoute)]
     private let links: [HostPort]
-    private let hostAddresses: Set<IPAddress>
-    /// By podCIDR, the host's networks that overlap it.
+    private let ownAddresses: Set<IPAddress>
+    /// By podCIDR, the machine's networks that overlap it.
     private var overlaps: [CIDR: [CIDR]] = [:]
 
     /// - Parameters:
     ///   - tables: the routes by destination, from each server. They are merged, because a server whose apiserver is down knows
     ///     less than the others.
     ///   - links: the addresses that the tunnel itself dials.
-    package init(node: String, tables: [[String: PodRoute]], links: [HostPort] = [], host: HostNetworks = HostNetworks()) {
+    package init(
+        node: String, tables: [[String: PodRoute]], links: [HostPort] = [], networks: MachineNetworks = MachineNetworks()
+    ) {
         // Where servers disagree, never divert this Node's own pods.
         let rank = { (route: PodRoute) in route.node == node ? 2 : route.isTunnelled ? 1 : 0 }
         let merged = tables.dropFirst().reduce(tables.first ?? [:]) { $0.merging($1) { rank($1) > rank($0) ? $1 : $0 } }
         self.map = PodMap(merged.values)
         self.own = self.map.ranges.filter { $0.value.node == node }.sorted { $0.value.destination < $1.value.destination }
         self.links = links
-        self.hostAddresses = Set(host.addresses.map(\.address))
-        for network in host.ranges {
+        self.ownAddresses = Set(networks.addresses.map(\.address))
+        for network in networks.ranges {
             for range in self.map.ranges(overlapping: network) { self.overlaps[range, default: []].append(network) }
         }
     }
 
     package var hasPodCIDR: Bool { !self.own.isEmpty }
 
-    /// Sorted, and without the host's networks.
+    /// Sorted, and without the machine's networks.
     package var ranges: [CIDR] {
         self.map.ranges.filter { self.verdict(on: $0.key, $0.value) == .intercepted }
             .sorted { $0.value.destination < $1.value.destination }.flatMap { $0.key.subtracting(self.overlaps[$0.key] ?? []) }
     }
 
-    /// The parts of an intercepted podCIDR that are the host's, and whose pods are therefore out of reach. Sorted.
+    /// The parts of an intercepted podCIDR that are the machine's, and whose pods are therefore out of reach. Sorted.
     package func gaps(in range: CIDR) -> [CIDR] { self.overlaps[range].map { range.subtracting(range.subtracting($0)) } ?? [] }
 
-    /// Whether it is a remote pod's address in one of the host's networks, to which replies would not be intercepted.
+    /// Whether it is a remote pod's address in one of the machine's networks, to which replies would not be intercepted.
     package func isShadowed(_ address: IPAddress) -> Bool {
         guard let found = self.map.range(of: address), let overlaps = self.overlaps[found.range] else { return false }
         return overlaps.contains { $0.contains(address) }
@@ -76,7 +78,7 @@ package struct PodPlan: Sendable {
 
     package func verdict(on kubelet: HostPort, _ route: PodRoute) -> Verdict {
         let verdict = self.verdict(on: route, isIPv6: kubelet.address?.isIPv6 ?? false, isLink: self.links.contains(kubelet))
-        guard verdict == .intercepted, let address = kubelet.address, self.hostAddresses.contains(address) else { return verdict }
+        guard verdict == .intercepted, let address = kubelet.address, self.ownAddresses.contains(address) else { return verdict }
         return .skipped("this host has the same address as Node \(route.node), whose kubelet is therefore out of reach")
     }
 

@@ -1,7 +1,7 @@
 import Addresses
 import Netlink
 
-/// While wg-quick has the default route, makes the host dial the apiserver from the address that it has without the VPN:
+/// While wg-quick has the default route, makes the machine dial the apiserver from the address that it has without the VPN:
 ///
 ///     ip rule add from 0.0.0.0/32 to ADDRESS ipproto tcp dport PORT lookup main
 ///

@@ -4,7 +4,7 @@ import CNetlink
 package enum RoutingEvent: Sendable {
     /// An interface was added, changed or deleted.
     case interface(Interface)
-    case address(HostNetworks.Address, isAdded: Bool)
+    case address(MachineNetworks.Address, isAdded: Bool)
     case route(Route, isAdded: Bool)
     case rule
     /// An IPv4 sysctl of this interface has changed; nil stands for `all` and `default`.
@@ -17,7 +17,7 @@ package enum RoutingEvent: Sendable {
         switch Int(message.type) {
         case RTM_NEWLINK, RTM_DELLINK: self = .interface(Interface(message.body))
         case RTM_NEWADDR, RTM_DELADDR:
-            guard let address = HostNetworks.Address(message.body) else { return nil }
+            guard let address = MachineNetworks.Address(message.body) else { return nil }
             self = .address(address, isAdded: message.type == RTM_NEWADDR)
         case RTM_NEWROUTE, RTM_DELROUTE:
             let family: AddressFamily = message.body.first == AddressFamily.ipv6.code ? .ipv6 : .ipv4

@@ -263,7 +263,7 @@ package final class NodeDevice: Sendable {
 
     /// What the daemons derive from a state.
     private struct Summary: Equatable {
-        let addresses: Set<HostNetworks.Address>
+        let addresses: Set<MachineNetworks.Address>
         let gateways: Set<IPAddress>
         let rivalForLinkMark: UInt32?
         let lans: LANs

@@ -68,7 +68,7 @@ package struct Examination: Sendable {
 
     private func sections() async -> [DoctorReport.Section] {
         let path = self.configuration.path
-        if HostProbe.isClosedToUser(self.configuration) {
+        if MachineProbe.isClosedToUser(self.configuration) {
             let finding: Finding = self.scope.isForServer ? DaemonDiagnosis.unreadable(path) : DaemonDiagnosis.lackOfPrivilege
             return [.init(config: path, checks: [finding])]
         }
@@ -111,7 +111,7 @@ package struct Examination: Sendable {
 
         var findings: [Finding] = [DaemonDiagnosis.daemon(daemon)] + (await self.nextStart(daemon, FirewallNeeds(settings)))
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: settings.limits.clients)
-        findings += HostDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
+        findings += MachineDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         var diagnosis: ServerDiagnosis = await ServerDiagnosis(
             servers: servers, own: (daemon.server?.name ?? settings.name, daemon.server?.cluster), listener: settings.address)
         if let taken = TakenPort(listener: settings.address, advertised: settings.advertise) {
@@ -142,9 +142,9 @@ package struct Examination: Sendable {
         findings += PolicyDiagnosis.findings(daemon)
         findings += DaemonDiagnosis.services(daemon, failures: await TargetProbe.failures(of: daemon, timeout: self.timeout))
         findings += FleetDiagnosis.findings(
-            daemon, unhealthy: await HostProbe.rows(of: "exposures", matching: "healthy=false", daemon, timeout: self.timeout))
+            daemon, unhealthy: await MachineProbe.rows(of: "exposures", matching: "healthy=false", daemon, timeout: self.timeout))
         findings += ReportDiagnosis.workers(
-            await HostProbe.rows(of: "workers", matching: "findings=true", daemon, timeout: self.timeout))
+            await MachineProbe.rows(of: "workers", matching: "findings=true", daemon, timeout: self.timeout))
         findings += ReportDiagnosis.peers(daemon) + ReportDiagnosis.versions(daemon)
         findings += PathDiagnosis.findings(await self.paths(of: daemon), role: .server)
         var node: NodeExamination = self.node(
@@ -188,7 +188,7 @@ package struct Examination: Sendable {
         var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)]
         findings += await self.nextStart(daemon, FirewallNeeds(settings))
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: nil)
-        findings += HostDiagnosis.expiry(
+        findings += MachineDiagnosis.expiry(
             (credentials?.expiries ?? []).map(Expiry.init), isComplete: credentials != nil, now: .now())
         findings += links
         // A client that every server refuses exits, so that it does not run may be the consequence.
@@ -233,7 +233,7 @@ package struct Examination: Sendable {
     }
 
     private func daemon(_ role: Role, _ admin: AdminSettings) async -> DaemonFacts {
-        var facts: DaemonFacts = await HostProbe.daemon(
+        var facts: DaemonFacts = await MachineProbe.daemon(
             role, config: self.configuration.path, socket: admin.socket, timeout: self.timeout)
         // As in a container with a read-only file system.
         if facts.isStopped, self.scope.isForServer {
@@ -249,17 +249,18 @@ package struct Examination: Sendable {
     }
 
     private func limits(_ daemon: DaemonFacts, _ stateDirectory: String, clientLimit: Int?) -> [Finding] {
-        let host: ResourceFacts = HostProbe.host(pid: daemon.status?.process.pid, stateDirectory: stateDirectory)
-        return HostDiagnosis.limits(daemon: daemon, host: host, clientLimit: clientLimit, stateDirectory: stateDirectory)
+        let resources: ResourceFacts = MachineProbe.resources(pid: daemon.status?.process.pid, stateDirectory: stateDirectory)
+        return MachineDiagnosis.limits(
+            daemon: daemon, resources: resources, clientLimit: clientLimit, stateDirectory: stateDirectory)
     }
 
     /// The findings about tuning. They are reported last, because such problems only make a link slower.
     private func tuning(_ daemon: DaemonFacts, _ congestionControl: String, _ stateDirectory: String) -> [Finding] {
         let process = daemon.status?.process
-        let host = HostProbe.host(pid: process?.pid, stateDirectory: stateDirectory)
-        return [HostDiagnosis.congestion(setting: congestionControl, inUse: process?.congestionControl, host: host)]
-            + (process?.offload.map { [HostDiagnosis.offload($0)] } ?? [])
-            + (process?.limitingSysctls ?? []).map(HostDiagnosis.socketBuffer)
+        let resources = MachineProbe.resources(pid: process?.pid, stateDirectory: stateDirectory)
+        return [MachineDiagnosis.congestion(setting: congestionControl, inUse: process?.congestionControl, resources: resources)]
+            + (process?.offload.map { [MachineDiagnosis.offload($0)] } ?? [])
+            + (process?.limitingSysctls ?? []).map(MachineDiagnosis.socketBuffer)
     }
 
     private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts) async -> [Finding] {

@@ -161,7 +161,7 @@ struct NodeExamination: Sendable {
         let near = routes.filter { !$0.isTunnelled }.compactMap { CIDR($0.destination) }
         let probe = WorkloadProbe(
             reachesPods: diagnosis.reachesPods, isRouted: hasNodeNetwork, remotePods: remotePods, triesRemotePod: nodes.isEmpty,
-            isNear: { address in hasNodeNetwork ? HostNetworks.isOnLink(address) : near.contains { $0.contains(address) } },
+            isNear: { address in hasNodeNetwork ? MachineNetworks.isOnLink(address) : near.contains { $0.contains(address) } },
             timeout: self.timeout)
         findings += diagnosis.workloads(await probe.facts())
         if !nodes.isEmpty { findings += NodeHealthDiagnosis.workloads(nodes) }

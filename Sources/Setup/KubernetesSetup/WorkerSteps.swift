@@ -79,7 +79,7 @@ package enum WorkerSteps {
         }
     }
 
-    /// kubeadm names a Node after its host, which may be the name of another machine's Node.
+    /// kubeadm names a Node after the host name, which may be the name of another machine's Node.
     package static func kubeadmAdvice(name: String, on machine: Machine) -> String {
         "To make it a node, run kubeadm join " + (name == machine.hostName ? "as usual." : "with --node-name \(name).")
     }

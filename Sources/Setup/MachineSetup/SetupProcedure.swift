@@ -30,12 +30,12 @@ package struct SetupProcedure {
     private static let startTimeout: Duration = .seconds(60)
 
     private let existing: Installation
-    private let host: any SetupHost
+    private let target: any SetupTarget
     private let console: any SetupOperator
 
-    package init(_ existing: Installation, host: any SetupHost, console: any SetupOperator) {
+    package init(_ existing: Installation, target: any SetupTarget, console: any SetupOperator) {
         self.existing = existing
-        self.host = host
+        self.target = target
         self.console = console
     }
 
@@ -68,7 +68,7 @@ package struct SetupProcedure {
         }
 
         do {
-            try await self.run(self.host.trial(of: plan.record, scope) + extra.last)
+            try await self.run(self.target.trial(of: plan.record, scope) + extra.last)
         } catch {
             try await self.run(change.rescue)
             throw (error as? SetupTrial.Failure).map { self.notReady(plan, because: $0) } ?? error
@@ -79,14 +79,15 @@ package struct SetupProcedure {
     /// Loads the modules that such a machine needs, and throws if its kernel will not do. `restore` begins with this too.
     package func checkKernel(for record: SetupRecord) async throws {
         let kernel = KernelReview(record, over: self.existing)
-        self.console.warnBeforehand(try kernel.warnings(given: await self.host.tryKernel(for: kernel.featuresToTry)))
+        self.console.warnBeforehand(try kernel.warnings(given: await self.target.tryKernel(for: kernel.featuresToTry)))
     }
 
     // MARK: Inspect, check, enrol
 
     private func inspect() async -> Inspection {
         await Inspection(
-            daemon: self.host.daemonState(), hasMissedRestart: self.host.hasMissedRestart(), firewall: self.host.configuredNeeds()
+            daemon: self.target.daemonState(), hasMissedRestart: self.target.hasMissedRestart(),
+            firewall: self.target.configuredNeeds()
         )
     }
 
@@ -113,7 +114,7 @@ package struct SetupProcedure {
                 try await self.run(self.firewallSteps(for: needs))
                 return try await admission.ask()
             } catch {
-                do { try await self.run(self.host.firewall(for: present).steps) } catch {
+                do { try await self.run(self.target.firewall(for: present).steps) } catch {
                     self.console.warnOfFailure(
                         "the port that was opened in the firewall for this join may still be open: \(error)")
                 }
@@ -133,7 +134,7 @@ package struct SetupProcedure {
 
     private func steps(for move: ControllerMove?) async throws -> ExtraSteps {
         guard let move else { return ExtraSteps() }
-        let outlook: AnnounceResult? = await self.host.outlook(of: move)
+        let outlook: AnnounceResult? = await self.target.outlook(of: move)
         if let warning = move.warning(outlook) { try self.console.warnAndAsk(warning) }
         guard let outlook else { return ExtraSteps() }
         return ExtraSteps(
@@ -143,14 +144,14 @@ package struct SetupProcedure {
     }
 
     private func firewallSteps(for needs: FirewallNeeds) async -> [Step] {
-        let firewall: FirewallChange = await self.host.firewall(for: needs)
+        let firewall: FirewallChange = await self.target.firewall(for: needs)
         self.console.warnBeforehand(firewall.warnings)
         return firewall.steps
     }
 
     // MARK: Write, start
 
-    private func run(_ steps: [Step]) async throws { try await self.host.run(steps, reportingTo: self.console) }
+    private func run(_ steps: [Step]) async throws { try await self.target.run(steps, reportingTo: self.console) }
 
     /// Halfway, a running daemon may have a closed port, or files that nothing has tried.
     private func runAsOne(_ steps: [Step]) async throws {
@@ -164,20 +165,21 @@ package struct SetupProcedure {
             return [.enable([self.unit]), .start(self.unit, isOutdated: plan.replacesToken || before.hasMissedRestart)]
         }
         guard plan.replacesToken, self.existing.isRunning else { return [] }
-        return [.task("restart \(self.unit) in place") { [host] in try await host.restartInPlace() }]
+        return [.task("restart \(self.unit) in place") { [target] in try await target.restartInPlace() }]
     }
 
     private func waiting(for plan: SetupPlan) -> Step {
         let ofServer: String = plan.record.etcd == nil ? "is a voter and has a leader" : "has a leader"
         let goal: String = self.existing.role == .client ? "is connected" : ofServer
-        return .wait("\(plan.record.name) \(goal)", timeout: Self.startTimeout) { [host] in await host.daemonState().obstacle }
+        return .wait("\(plan.record.name) \(goal)", timeout: Self.startTimeout) { [target] in await target.daemonState().obstacle
+        }
     }
 
     /// The pending join stays until the old token has ended, so that a repeated command continues here.
     private func revokingOldToken(_ plan: SetupPlan) -> [Step] {
         guard plan.replacesToken else { return [] }
         return [
-            .task("revoke the old token") { [host] in try await host.revokeOldToken(of: plan.record.name, by: plan.secret) },
+            .task("revoke the old token") { [target] in try await target.revokeOldToken(of: plan.record.name, by: plan.secret) },
             .remove(self.existing.machine.pendingJoin(of: .client)),
         ]
     }
@@ -190,13 +192,13 @@ package struct SetupProcedure {
         by fallback: SetupFallback?, from plan: SetupPlan, to before: Inspection, after error: any Error, isHalfway: Bool
     ) async throws {
         guard let fallback else { return }
-        let hold: AnyObject = self.host.holdInterruptions()
+        let hold: AnyObject = self.target.holdInterruptions()
         defer { withExtendedLifetime(hold) {} }
-        if !isHalfway, await self.host.daemonState().provesFiles(of: self.existing.role) { return }
+        if !isHalfway, await self.target.daemonState().provesFiles(of: self.existing.role) { return }
         let steps: [Step] = try fallback.steps(from: .inspect(self.existing.role, on: self.existing.machine))
         guard !steps.isEmpty else { return }
         // The plan may have closed the earlier port.
-        let firewall: [Step] = if let needs = before.firewall { await self.host.firewall(for: needs).steps } else { [] }
+        let firewall: [Step] = if let needs = before.firewall { await self.target.firewall(for: needs).steps } else { [] }
         try await self.run(firewall + steps)
         if self.existing.role == .client, self.existing.record?.nodeNetwork != nil, plan.record.nodeNetwork == nil {
             self.console.warnOfFailure(
@@ -209,8 +211,8 @@ package struct SetupProcedure {
 
     /// All that a wait sees of a daemon that has ended is that nothing answers.
     private func withDaemonsOwnError(_ error: any Error) async -> any Error {
-        guard let timeout = (error as? SetupError)?.timeout, case .silent = await self.host.daemonState(),
-            let own = await self.host.lastFailure()
+        guard let timeout = (error as? SetupError)?.timeout, case .silent = await self.target.daemonState(),
+            let own = await self.target.lastFailure()
         else { return error }
         return SetupError(.temporary, "\(timeout): \(self.unit) has ended (\(own)); mend that, then repeat this command")
     }

@@ -27,7 +27,7 @@ struct RestoreSource {
         // The machine may have what the backup lacks. If not, the server says so.
         self.settings = try? adapted.settings(on: target.machine, in: target.environment)
         if let settings, adapted.exists(target.machine.record(of: .server)) { try target.checkListener(of: settings) }
-        // A configuration without `name` takes the host's.
+        // A configuration without `name` takes the host name.
         self.backup = adapted.renamed(to: self.settings?.name ?? adapted.controller)
     }
 

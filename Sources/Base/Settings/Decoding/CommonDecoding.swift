@@ -33,7 +33,7 @@ enum Bounds {
 }
 
 extension Section {
-    /// `name`, else the host's name.
+    /// `name`, else the host name.
     func processName(_ context: DecodingContext) -> String {
         if let name = value("name", .processName.with(example: context.role == .server ? "controller-1" : "worker-1")) {
             return name

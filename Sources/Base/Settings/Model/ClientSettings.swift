@@ -2,7 +2,7 @@ import Addresses
 
 /// The `client` section of `config.yaml`, complete: what the file leaves out has its default.
 package struct ClientSettings: Sendable, Equatable {
-    /// The default is the host's name.
+    /// The default is the host name.
     package var name: String
     /// Nil when `tls` authenticates.
     package var token: SecretSource?

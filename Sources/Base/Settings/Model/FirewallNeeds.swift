@@ -6,7 +6,7 @@ package struct FirewallNeeds: Sendable, Equatable {
     package var port: Int?
     /// While a dialled worker tries another port: the one at which its daemon still listens.
     package var earlierPort: Int?
-    /// Of intercepted packets, which pass the input chain with a destination that is not the host's.
+    /// Of intercepted packets, which pass the input chain with a destination that is not the machine's.
     package var mark: UInt32?
     /// The daemon that has the node network's device, which filters what workers send.
     package var nodeNetwork: Role?

@@ -1,7 +1,7 @@
 /// One kind of traffic that a host firewall has to accept, in the terms of each firewall.
 package enum FirewallRule: Sendable, Hashable {
     case port(Int, PortProtocol)
-    /// Pods' connections to the apiserver, which pass the input chain with a destination that is not the host's.
+    /// Pods' connections to the apiserver, which pass the input chain with a destination that is not the machine's.
     case intercepted(mark: UInt32)
     case inputFromDevice
     case forwardFromDevice

@@ -3,7 +3,7 @@ import Support
 
 /// The `server` section of `config.yaml`, complete: what the file leaves out has its default.
 package struct ServerSettings: Sendable, Equatable {
-    /// Unique in the cluster; by default the host's name.
+    /// Unique in the cluster; by default the host name.
     package var name: String
     /// Where clients and peers connect. Default 0.0.0.0:17000.
     package var address = HostPort.everywhere

@@ -8,7 +8,7 @@ extension HandshakeError {
         return switch (self.failure, self.heard?.code) {
         case (.resume, .notMe?): .otherInstance
         case (.resume, _): .unknownSession
-        // Rejecting the host that answered says nothing about the server that has the session.
+        // Rejecting the machine that answered says nothing about the server that has the session.
         case (.authentication, _), (.forbidden, _), (.version, _): self.isRefusal ? .unknownSession : .other
         default: self.isConnectionRefused ? .connectionRefused : .other
         }

@@ -247,7 +247,7 @@ actor FleetMonitor {
     /// The systemd unit forbids netlink unless one of the two networks is on, so the configured addresses count too.
     private static func ownNetworks(_ settings: ServerSettings) -> [CIDR] {
         let configured: [HostPort] = settings.advertise + [settings.address, settings.cluster?.advertise].compactMap(\.self)
-        return configured.compactMap(\.address).map(Reachability.network) + ((try? HostNetworks.read())?.ranges ?? [])
+        return configured.compactMap(\.address).map(Reachability.network) + ((try? MachineNetworks.read())?.ranges ?? [])
     }
 
     /// A worker may be linked to a server that this one does not hear.

@@ -211,7 +211,9 @@ struct ServerNodeNetwork: Sendable {
     /// With the machine's networks, or with the cluster's as far as its objects show them.
     private func overlap(of range: CIDR) -> String? {
         // The device reads them too, and reports a failure.
-        if let host = try? HostNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: host) { return overlap }
+        if let networks = try? MachineNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: networks) {
+            return overlap
+        }
         return Self.overlap(of: range, withClusterOf: self.routing.watcher)
     }
 
@@ -271,7 +273,7 @@ struct ServerNodeNetwork: Sendable {
         input.apiservers = routing.watcher?.withView { $0.apiserverEndpoints } ?? []
         input.tunnelled = routing.tunnelledNodes
         // The device reads them too, and reports a failure.
-        input.ownAddresses = Set((try? HostNetworks.readForeignAddresses())?.map(\.address) ?? [])
+        input.ownAddresses = Set((try? MachineNetworks.readForeignAddresses())?.map(\.address) ?? [])
         input.internalIP = self.internalIP(among: input, or: earlier?.controller?.internalIP)
         input.clusterPorts = self.clusterSettings.current.settings.nodePorts ?? []
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []

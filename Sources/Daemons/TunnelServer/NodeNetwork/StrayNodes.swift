@@ -94,6 +94,6 @@ extension StrayNodes {
         self.init(
             nodes: nodes, sharedAddresses: shared, earlier: earlier,
             isOffline: { records.nodeAddress(of: .worker($0)) != nil && routing.packetCarriers(of: $0).isEmpty },
-            isNeighbour: HostNetworks.isOnLink)
+            isNeighbour: MachineNetworks.isOnLink)
     }
 }

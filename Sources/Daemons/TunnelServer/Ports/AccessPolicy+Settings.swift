@@ -26,7 +26,7 @@ extension PortRange {
 }
 
 extension ServerSettings {
-    /// The ports that other software on this host needs, each with a description of its user.
+    /// The ports that other software on this machine needs, each with a description of its user.
     ///
     /// Addresses are not compared with `exposures.bind`: a program that is dialled at one address often listens on all of them,
     /// and then cannot start while any is taken.

@@ -141,7 +141,7 @@ struct AddressRouter {
         return self.isTunnelled(node) ? try self.stream(to: node, target) : .dial(target)
     }
 
-    /// Never falls back to a direct dial: on the controller's network the node's address is another host's, or unused.
+    /// Never falls back to a direct dial: on the controller's network the node's address is another machine's, or unused.
     private func stream(to node: Node, _ target: HostPort) throws(Failure) -> Route {
         guard self.claims.isOnline(node: node.name) else {
             throw .unavailable("Node \(node.name) is offline: its gotunnel-client has no link to any server")

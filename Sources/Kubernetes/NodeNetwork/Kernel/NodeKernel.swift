@@ -38,7 +38,7 @@ package struct NodeKernel: Sendable {
     /// Returns why IPv6 does not work, which must not keep IPv4 from working.
     static func route(_ state: KernelState, through interface: Interface) throws(KernelError) -> String? {
         try interface.bringUp(with: state.sysctls)
-        let addresses: [IPAddress] = try HostNetworks.readAddresses()
+        let addresses: [IPAddress] = try MachineNetworks.readAddresses()
             .filter { $0.interface == interface.index && $0.subnet == CIDR($0.address) }.map(\.address)
         try Self.route(state.ipv4, through: interface, addresses: addresses)
         if let ipv6 = state.ipv6, interface.hasIPv6 {
@@ -110,7 +110,7 @@ package struct NodeKernel: Sendable {
             for family in AddressFamily.all(hasIPv6: true) {
                 for (source, count) in try Nftables.addressCounts(of: kind.set(family), in: NodeRules.table) {
                     // nft(8) could not load a saved set of interfaces' names. The lookup fails if there is no route.
-                    let wayBack: Route? = try? Route.lookUp(source, HostSurvey.exemptFlow)
+                    let wayBack: Route? = try? Route.lookUp(source, MachineSurvey.exemptFlow)
                     counts[.init(source: source, interface: wayBack?.interface, kind: kind)] = count
                 }
             }

@@ -49,12 +49,12 @@ struct NodeReconciler: Sendable {
         let assignment: NodeAssignment
         let links: NodeInput.Links
         let watchlist: Watchlist
-        let ipv4: HostFacts
-        let ipv6: HostFacts?
+        let ipv4: MachineFacts
+        let ipv6: MachineFacts?
         /// False after an event that matters.
         var isCurrent: Bool = true
 
-        var facts: [HostFacts] { [self.ipv4, self.ipv6].compactMap(\.self) }
+        var facts: [MachineFacts] { [self.ipv4, self.ipv6].compactMap(\.self) }
     }
 
     /// The index of the device that this process has open.
@@ -153,9 +153,9 @@ struct NodeReconciler: Sendable {
         if hasEvent ?? true { self.survey?.isCurrent = false }
         if let survey, survey.isCurrent, survey.assignment == input.assignment, survey.links == input.links { return false }
         let watchlist = Watchlist(input)
-        let reading = try HostSurvey(
+        let reading = try MachineSurvey(
             input, watching: watchlist, device: try Interface.named(NodeNetworkSettings.interface)?.index)
-        var ipv6: HostFacts?
+        var ipv6: MachineFacts?
         if let assignment = input.assignment.ipv6, Self.kernelHasIPv6, !KernelFeature.ipv6PolicyRouting.isMissing {
             ipv6 = try reading.facts(for: assignment).remembering(last?.ipv6)
         }
@@ -168,7 +168,7 @@ struct NodeReconciler: Sendable {
     private mutating func apply(_ state: KernelState, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
         let name: String = NodeNetworkSettings.interface
         let index: UInt32? = try Interface.named(name)?.index
-        // A device that works already keeps its address. Its routes give way to the host's networks.
+        // A device that works already keeps its address. Its routes give way to the machine's networks.
         if index == nil || state.input.isOrdinaryNode, let problem = state.ipv4.plan.problem { throw KernelError(problem) }
         // The filter comes first, so that no packet passes without it.
         let hasNewTable: Bool = try self.kernel.enforce(state.ruleset)

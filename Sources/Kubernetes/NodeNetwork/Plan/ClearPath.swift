@@ -10,7 +10,9 @@ struct ClearPath: Sendable, Equatable {
     var gateways: [IPAddress] = []
 
     /// Returns one path for each interface.
-    fileprivate static func of(_ routes: [HostFacts.OwnRoute], to destinations: (HostFacts.OwnRoute) -> [CIDR]) -> [ClearPath] {
+    fileprivate static func of(
+        _ routes: [MachineFacts.OwnRoute], to destinations: (MachineFacts.OwnRoute) -> [CIDR]
+    ) -> [ClearPath] {
         var paths: [String: ClearPath] = [:]
         for route in routes where !route.leadsToPods {
             let ranges: [CIDR] = destinations(route)
@@ -25,7 +27,7 @@ struct ClearPath: Sendable, Equatable {
 
 extension TunnelList {
     /// On a worker: its own routes to addresses of `lan_hosts`.
-    func clearPaths(_ facts: HostFacts) -> [ClearPath] {
+    func clearPaths(_ facts: MachineFacts) -> [ClearPath] {
         let kept = RangeSet(self.entries.flatMap(\.keptRanges))
         return ClearPath.of(facts.specificRoutes) { kept.intersection($0.destination) }
     }
@@ -75,13 +77,13 @@ extension NodePlan {
     }
 
     /// What a specific route adds to the controller's network: its whole destination if it `isDeliberate`, else the private part.
-    private func privateParts(ofSpecific route: HostFacts.OwnRoute) -> [CIDR] {
+    private func privateParts(ofSpecific route: MachineFacts.OwnRoute) -> [CIDR] {
         self.isDeliberate(route) ? [route.destination] : RangeSet(CIDR.privateRanges).intersection(route.destination)
     }
 
     /// Whether it is a default route that may lead into a private network: by an interface at 10.0.1.5, but not by one that has
     /// only 203.0.113.11.
-    private func isPrivateDefault(_ route: HostFacts.OwnRoute) -> Bool {
+    private func isPrivateDefault(_ route: MachineFacts.OwnRoute) -> Bool {
         route.destination.isDefault && !route.isNull && route.interfaces.allSatisfy(self.hasPrivateAddress)
     }
 
@@ -104,7 +106,7 @@ extension NodePlan {
     /// machine, which the operator has presumably made. A wider route without a gateway does not count, because it may lead to a
     /// provider, as `198.51.100.0/24 dev ppp0` does. If the subnet is in fact shared with a hoster's other customers, the
     /// workers' packets for a Node there cross it unencrypted.
-    private func isDeliberate(_ route: HostFacts.OwnRoute) -> Bool {
+    private func isDeliberate(_ route: MachineFacts.OwnRoute) -> Bool {
         guard route.destination != CIDR(route.destination.network) else { return true }
         // An address from DHCPv6 is a /128, so only the route shows its subnet.
         let isIPv6Link: Bool = self.family == .ipv6 && route.destination.length >= 64

@@ -38,7 +38,7 @@ struct KernelState: Sendable {
     let ipv6: Family?
     let ruleset: Ruleset
 
-    init(_ input: NodeInput, ipv4: HostFacts, ipv6: HostFacts?) {
+    init(_ input: NodeInput, ipv4: MachineFacts, ipv6: MachineFacts?) {
         let roles = InterfaceRoles(input, [ipv4, ipv6].compactMap(\.self))
         self.ipv4 = Family(NodePlan(input, input.assignment, facts: ipv4, roles: roles))
         if let assignment = input.assignment.ipv6, let ipv6 {

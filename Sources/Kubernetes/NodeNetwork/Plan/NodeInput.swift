@@ -4,7 +4,7 @@ import Settings
 import Support
 import TunnelWire
 
-/// What the cluster and the daemon contribute to a `KernelState`. `HostFacts` has the machine's part.
+/// What the cluster and the daemon contribute to a `KernelState`. `MachineFacts` has the machine's part.
 package struct NodeInput: Sendable, Equatable {
     /// How a client reaches its servers. A controller has none.
     package struct Links: Sendable, Equatable {

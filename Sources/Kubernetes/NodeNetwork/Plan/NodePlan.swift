@@ -9,7 +9,7 @@ package struct NodePlan: Sendable {
     let input: NodeInput
     /// That of the input, or its counterpart in IPv6.
     let assignment: NodeAssignment
-    let facts: HostFacts
+    let facts: MachineFacts
     let roles: InterfaceRoles
     /// `node_cidr`; behind a proxy with fake IPs, only the part that is in use.
     let claimedRanges: [CIDR]
@@ -23,7 +23,7 @@ package struct NodePlan: Sendable {
     /// Where proxies such as sing-box and Clash take their fake IPs from by default.
     private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
 
-    init(_ input: NodeInput, _ assignment: NodeAssignment, facts: HostFacts, roles: InterfaceRoles) {
+    init(_ input: NodeInput, _ assignment: NodeAssignment, facts: MachineFacts, roles: InterfaceRoles) {
         self.input = input
         self.assignment = assignment
         self.facts = facts
@@ -52,9 +52,9 @@ package struct NodePlan: Sendable {
             ? nil : "this machine does not have \(address); join with an invitation from gotunnelctl invite --replace --node-ip"
     }
 
-    /// Nil if the range is clear of the host's networks.
-    package static func overlap(of range: CIDR, with host: HostNetworks) -> String? {
-        host.ranges.filter(range.overlaps).min { $0.length < $1.length }.map {
+    /// Nil if the range is clear of the machine's networks.
+    package static func overlap(of range: CIDR, with networks: MachineNetworks) -> String? {
+        networks.ranges.filter(range.overlaps).min { $0.length < $1.length }.map {
             "\(range) overlaps this machine's network \($0); choose another node_cidr"
         }
     }

@@ -135,7 +135,7 @@ struct TunnelList: Sendable {
     /// The opposite mistake only leaves the other ports as they were. So the default route gets the benefit of the doubt while
     /// the machine has never been online, and if a link of either family ends at any Node's private address.
     private static func unreachable(among nodes: [IPAddress], _ plan: NodePlan) -> [IPAddress] {
-        let routes: [HostFacts.OwnRoute] = plan.facts.specificRoutes
+        let routes: [MachineFacts.OwnRoute] = plan.facts.specificRoutes
         let routed = RangeSet(routes.filter { !$0.isNull }.map(\.destination))
         let nullRouted = RangeSet(routes.filter(\.isNull).map(\.destination))
         let cluster: NodeAssignment = plan.input.assignment

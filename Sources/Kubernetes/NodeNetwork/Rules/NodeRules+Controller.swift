@@ -25,7 +25,7 @@ extension NodeRules {
 
     /// Does what the NAT in front of this machine does for packets from outside.
     mutating func addAliases() {
-        let networks: HostNetworks = self.families[0].plan.facts.networks
+        let networks: MachineNetworks = self.families[0].plan.facts.networks
         let external: [CIDR] = (self.input.assignment.controller?.aliases ?? []).filter { !networks.has($0) }.map { CIDR($0) }
         guard !external.isEmpty else { return }
         let rule: Ruleset.Rule = [

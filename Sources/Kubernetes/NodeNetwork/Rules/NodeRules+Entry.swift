@@ -100,7 +100,7 @@ extension NodePlan {
     ///
     /// The port of flannel and Cilium is included before their device exists, because they check no sender. Calico does.
     var overlayTraffic: [Traffic] {
-        let devices: [HostFacts.TunnelDevice] = self.facts.tunnelDevices
+        let devices: [MachineFacts.TunnelDevice] = self.facts.tunnelDevices
         let ofCNI: [Traffic] = devices.filter { self.roles.role(of: $0.name) == .pods }.map(\.traffic)
         let usual: Traffic = AdmittedTraffic.overlays[0]
         return ((devices.contains { $0.traffic == usual } ? [] : [usual]) + ofCNI).withoutDuplicates()

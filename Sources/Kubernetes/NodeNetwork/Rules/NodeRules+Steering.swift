@@ -29,7 +29,7 @@ extension NodeRules {
     /// A Node may call a container's port at the worker's own LAN address. The replies are forwarded, and the routing rule for pods
     /// would take them into the tunnel. The links' mark skips that rule.
     private func publishedPortRules(_ family: Family) -> [Ruleset.Rule] {
-        let facts: HostFacts = family.plan.facts
+        let facts: MachineFacts = family.plan.facts
         let isCaptured: Bool = !family.list.ranges(.unreachableNodes).isEmpty
         let own: [CIDR] = self.machineInterfaces.flatMap(facts.addresses(of:)).map { CIDR($0) }.sorted(by: CIDR.precedes)
         guard isCaptured, !own.isEmpty, facts.otherRules.rivalForLinkMark == nil else { return [] }

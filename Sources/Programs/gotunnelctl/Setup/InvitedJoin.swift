@@ -99,7 +99,8 @@ final class InvitedJoin: Admission {
         if isDirect, let explanation = await JoinExamination.explanation(for: addresses, over: link) {
             text = explanation + (existing.role == .client ? ". If this network needs a proxy, pass --proxy" : "")
         }
-        if let scope = AddressScope(addresses), !scope.addresses.contains(where: { !$0.isLoopback && HostNetworks.isOnLink($0) })
+        if let scope = AddressScope(addresses),
+            !scope.addresses.contains(where: { !$0.isLoopback && MachineNetworks.isOnLink($0) })
         {
             text += ". \(scope.cause)"
         }

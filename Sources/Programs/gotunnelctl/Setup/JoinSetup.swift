@@ -48,9 +48,10 @@ struct JoinSetup {
             throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
         let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
-        let nodes = NodeNetworkSteps(existing, record: record, deadline: report.deadline) { [host = report.host(for: existing)] in
+        let nodes = NodeNetworkSteps(existing, record: record, deadline: report.deadline) {
+            [target = report.target(for: existing)] in
             // Without an answer, a Node keeps the name that it has.
-            (try? await host.callBack(record.name, tag: .random(in: Probe.tags)))?.isNode ?? false
+            (try? await target.callBack(record.name, tag: .random(in: Probe.tags)))?.isNode ?? false
         }
         var nodeSteps: ExtraSteps = try nodes.setUp(record.nodeNetwork)
         if record.nodeNetwork != nil { nodeSteps.warnings += try await nodes.checkAgent() }

@@ -62,7 +62,7 @@ struct Restore: MachineCommand {
         let startCommand: String? = try before.startCommand()
         let plan = try await RestorePlan(backup, on: target(before), over: before, controller: Controller(before))
         if let record = try plan.record(over: before) {
-            try await SetupProcedure(before, host: report.host(for: before), console: report).checkKernel(for: record)
+            try await SetupProcedure(before, target: report.target(for: before), console: report).checkKernel(for: record)
         }
         if let introduction = plan.introduction {
             report.show(introduction)

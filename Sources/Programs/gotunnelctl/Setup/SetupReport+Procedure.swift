@@ -6,8 +6,8 @@ import Settings
 
 /// Shows `SetupProcedure` to the operator.
 extension SetupReport: SetupOperator {
-    func host(for existing: Installation) -> LocalHost {
-        LocalHost(existing, environment: existing.daemonEnvironment, isDryRun: options.report.dryRun, deadline: deadline) {
+    func target(for existing: Installation) -> LocalMachine {
+        LocalMachine(existing, environment: existing.daemonEnvironment, isDryRun: options.report.dryRun, deadline: deadline) {
             worker in
             (try worker.enrolmentClient(), worker.knownAddresses)
         }
@@ -15,7 +15,7 @@ extension SetupReport: SetupOperator {
 
     /// Warns of the rules that no step can change.
     func firewallSteps(for needs: FirewallNeeds, of existing: Installation) async -> [Step] {
-        let firewall: FirewallChange = await host(for: existing).firewall(for: needs)
+        let firewall: FirewallChange = await target(for: existing).firewall(for: needs)
         warnBeforehand(firewall.warnings)
         return firewall.steps
     }
@@ -25,7 +25,7 @@ extension SetupReport: SetupOperator {
         _ goal: SetupGoal, over existing: Installation, startCommand: String?, trying scope: SetupTrial.Scope = .everything
     ) async throws -> (plan: SetupPlan, state: String) {
         defer { eraseAnnouncement() }
-        let procedure = SetupProcedure(existing, host: host(for: existing), console: self)
+        let procedure = SetupProcedure(existing, target: target(for: existing), console: self)
         let plan: SetupPlan = try await procedure.reach(goal, trying: scope).plan
         summary.role = existing.role.machine
         summary.name = plan.record.name

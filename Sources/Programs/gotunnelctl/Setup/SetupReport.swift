@@ -70,7 +70,9 @@ final class SetupReport: SetupConsole {
             warn(["\(taken.message); \(taken.remedy)"])
         }
         // Without this machine's addresses there is nothing to doubt.
-        if let host = try? HostNetworks.readForeign(), let doubt = addresses.virtualPeerAddress(on: host) { warn([doubt]) }
+        if let networks = try? MachineNetworks.readForeign(), let doubt = addresses.virtualPeerAddress(on: networks) {
+            warn([doubt])
+        }
     }
 
     func warn(_ warnings: [String]) {

@@ -42,7 +42,7 @@ package struct BugReport: Sendable {
     }
 
     private static var versions: [String] {
-        let system: [Substring] = HostProbe.text(of: "/etc/os-release")?.split(separator: "\n") ?? []
+        let system: [Substring] = MachineProbe.text(of: "/etc/os-release")?.split(separator: "\n") ?? []
         return ["gotunnelctl \(Version.exact(Version.current, build: Version.build)), at \(Timestamp.now())"]
             + system.filter { $0.hasPrefix("PRETTY_NAME=") }.map(String.init)
     }

@@ -67,7 +67,8 @@ enum NodeHealthDiagnosis {
 
     /// A Node may have another name than its daemon, so the receiver is named by its address.
     private static func lead(toPod pod: HostPort, _ health: NodeHealth) -> Lead? {
-        var lead = Lead(to: pod, from: health.sourcePod.map { .pod($0) } ?? .host, at: health.node.internalIPv4?.description)
+        var lead = Lead(
+            to: pod, from: health.sourcePod.map { .pod($0) } ?? .thisMachine, at: health.node.internalIPv4?.description)
         lead?.mayMeetPolicy = true
         return lead
     }

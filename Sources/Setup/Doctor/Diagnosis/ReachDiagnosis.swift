@@ -28,7 +28,7 @@ enum ReachDiagnosis {
             case .pod(let node): "the pod \(reach.target) on \(node)"
             }
         let failure = "does not reach \(target): \(reach.outcome.reason ?? "")"
-        var lead = Lead(to: reach.target, from: reach.sender.map { .machine($0) } ?? .host, at: reach.receiver)
+        var lead = Lead(to: reach.target, from: reach.sender.map { .machine($0) } ?? .thisMachine, at: reach.receiver)
         lead?.mayMeetPolicy = check == .workloads
         switch reach.outcome.result {
         case .answered, .untried: return nil

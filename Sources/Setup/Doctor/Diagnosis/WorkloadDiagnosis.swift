@@ -9,7 +9,7 @@ struct WorkloadDiagnosis {
     var reachesPods = false
     /// The podCIDRs that the pod network knows; empty without it.
     var podCIDRs: [CIDR] = []
-    /// The ranges of pods that the daemon does not route, such as those in one of the host's networks.
+    /// The ranges of pods that the daemon does not route, such as those in one of the machine's networks.
     var unrouted: [CIDR] = []
     /// False where `NodeHealthDiagnosis` reports on the pods of each Node.
     var triesRemotePod: Bool = true

@@ -32,7 +32,7 @@ struct NodeHealth: Sendable {
     var ipv6 = IPv6()
     /// The report is about this Node alone, and has its own diagnosis.
     var isAskedToo: Bool = false
-    /// The first of the pods from which its pods were tried; nil for this host.
+    /// The first of the pods from which its pods were tried; nil for this machine.
     var sourcePod: PodNamespace?
 
     /// One that accepts the connection is preferred to one that refuses it.

@@ -25,7 +25,7 @@ struct WorkloadFacts: Sendable {
     var failures: Int { [self.apiserver, self.dns, self.remote].count { $0?.failure != nil } }
 }
 
-/// The other software on a host that can be in the way of pods.
+/// The other software on a machine that can be in the way of pods.
 struct NeighbourFacts: Sendable {
     struct Firewall: Sendable {
         var name: String

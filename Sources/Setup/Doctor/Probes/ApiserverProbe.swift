@@ -9,9 +9,9 @@ enum ApiserverProbe {
     static func facts(socket: String?) -> ApiserverFacts? {
         let pids = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).filter { Int($0) != nil }
         for process in pids.lazy.map({ "/proc/\($0)" }) where Self.isSameFile("\(process)/ns/net", "/proc/self/ns/net") {
-            let arguments = HostProbe.text(of: "\(process)/cmdline")?.split(separator: "\0").map(String.init) ?? []
+            let arguments = MachineProbe.text(of: "\(process)/cmdline")?.split(separator: "\0").map(String.init) ?? []
             guard let flags = ApiserverFlags(arguments) else { continue }
-            let owner = HostProbe.text(of: "\(process)/status")?.firstMatch(of: /Uid:\s+\d+\s+(\d+)/).flatMap { Int($0.1) }
+            let owner = MachineProbe.text(of: "\(process)/status")?.firstMatch(of: /Uid:\s+\d+\s+(\d+)/).flatMap { Int($0.1) }
             let file = flags[ApiserverFlags.selector]
             return ApiserverFacts(
                 selector: file.map { Self.selector(file: $0, root: "\(process)/root", socket: socket) } ?? .unset,
@@ -23,7 +23,7 @@ enum ApiserverProbe {
 
     /// - Parameter root: the apiserver's root directory, as seen from here.
     static func selector(file: String, root: String, socket: String?) -> ApiserverFacts.Selector {
-        let document = HostProbe.text(of: root + file).flatMap { try? Yams.compose(yaml: $0) }
+        let document = MachineProbe.text(of: root + file).flatMap { try? Yams.compose(yaml: $0) }
         // `cluster` is what Kubernetes calls traffic to Nodes, pods and Services.
         let connection = document?["egressSelections"]?.array().first { $0["name"]?.string == "cluster" }?["connection"]
         guard connection?["proxyProtocol"]?.string == "HTTPConnect" else { return .unusable(file: file) }

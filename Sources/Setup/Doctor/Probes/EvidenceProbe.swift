@@ -12,7 +12,7 @@ struct EvidenceProbe {
     /// Looks up the route to a documentation address (RFC 5737, RFC 3849) in each family, without sending anything.
     var hasDefaultRoute: Bool {
         // Without netlink, nothing is said about the routes.
-        guard let own = try? HostNetworks.readForeign().addresses.map(\.address.description) else { return true }
+        guard let own = try? MachineNetworks.readForeign().addresses.map(\.address.description) else { return true }
         let outside: [SocketAddress] = ["203.0.113.254", "2001:db8:ffff::1"].compactMap {
             try? SocketAddress(ipAddress: $0, port: 9)
         }
@@ -25,7 +25,7 @@ struct EvidenceProbe {
             return nil
         }
         // Without netlink, nothing is said about the addresses.
-        let own: [IPAddress]? = try? HostNetworks.readForeign().addresses.map(\.address)
+        let own: [IPAddress]? = try? MachineNetworks.readForeign().addresses.map(\.address)
         // Routers, VPNs and container engines give unique local addresses to machines that have no IPv6 on the internet.
         let suitable: [IPAddress]? = own?.filter {
             $0.isRoutable && $0.isIPv6 == address.isIPv6 && (address.isUniqueLocal || !$0.isUniqueLocal)
@@ -45,7 +45,7 @@ struct EvidenceProbe {
 
     /// Without netlink, nothing is said about the addresses.
     private static func interface(with address: IPAddress) -> String? {
-        guard let index = (try? HostNetworks.readAddresses())?.first(where: { $0.address == address })?.interface else {
+        guard let index = (try? MachineNetworks.readAddresses())?.first(where: { $0.address == address })?.interface else {
             return nil
         }
         return (try? Interface.all())?.first { $0.index == index }?.name

@@ -7,7 +7,7 @@ import Netlink
 import Provisioning
 import Settings
 
-/// Looks at the host's firewalls, routing rules, sysctls and CNI.
+/// Looks at the machine's firewalls, routing rules, sysctls and CNI.
 struct NeighbourProbe {
     let role: Role
     let needs: FirewallNeeds
@@ -24,7 +24,7 @@ struct NeighbourProbe {
     func facts(_ listing: FirewallListing?) async -> NeighbourFacts {
         var facts = NeighbourFacts()
         if let listing {
-            let uplink: String? = HostNetworks.defaultInterface
+            let uplink: String? = MachineNetworks.defaultInterface
             facts.firewalls = await self.managers(listing)
             facts.blocks = PlainFirewall.blocks(of: self.needs, uplink: uplink, in: listing)
             // The finding about a firewall that lacks gotunnel's rules covers what it blocks.
@@ -37,7 +37,7 @@ struct NeighbourProbe {
         guard let intercept, intercept.isEnabled || self.needs.nodeNetwork != nil else { return facts }
         // What this user cannot read gives no finding.
         if intercept.isEnabled { facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? [] }
-        let forwarding: String = HostProbe.text(of: "/proc/sys/net/ipv4/ip_forward") ?? ""
+        let forwarding: String = MachineProbe.text(of: "/proc/sys/net/ipv4/ip_forward") ?? ""
         facts.isForwarding = !forwarding.hasPrefix("0")
         // The directory is missing without a CNI.
         let files = (try? FileManager.default.contentsOfDirectory(atPath: "/etc/cni/net.d")) ?? []

@@ -18,7 +18,7 @@ enum OverlayPortProbe {
     /// The rules are read, because no packet can be sent from outside. `FilterTable` knows only those for IPv4.
     static func openPorts(_ roles: [InterfaceStatus], in listing: FirewallListing) -> [OpenOverlayPort] {
         // What cannot be read gives no finding.
-        guard let interfaces = try? Interface.all(), let addresses = try? HostNetworks.readAddresses() else { return [] }
+        guard let interfaces = try? Interface.all(), let addresses = try? MachineNetworks.readAddresses() else { return [] }
         func role(of interface: Interface) -> InterfaceRole? {
             roles.first { $0.name == interface.name }.flatMap { InterfaceRole(rawValue: $0.role) }
         }

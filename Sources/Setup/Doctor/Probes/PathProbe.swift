@@ -41,7 +41,7 @@ struct PathProbe: Sendable {
         return true
     }
 
-    /// - Parameter pod: nil for the host itself.
+    /// - Parameter pod: nil for the machine itself.
     func connect(to target: HostPort, from pod: PodNamespace?) async -> Probe.Outcome {
         var sender = ProbeSender(timeout: self.timeout)
         if let pod { sender.open = { family, type, _ in pod.makeSocket(family, type) } }

@@ -17,7 +17,7 @@ struct PodNamespace: Sendable, Equatable {
         var reason: String
     }
 
-    /// One for each pod of this Node that is not on the host's network; those with cluster DNS first.
+    /// One for each pod of this Node that is not on the host network; those with cluster DNS first.
     static func all() -> [PodNamespace] {
         // A process may end meanwhile, or be another user's.
         let link = { (process: String) in try? FileManager.default.destinationOfSymbolicLink(atPath: "\(process)/ns/net") }
@@ -32,7 +32,7 @@ struct PodNamespace: Sendable, Equatable {
     }
 
     private init?(process: String) {
-        let environment = HostProbe.text(of: "\(process)/environ")?.split(separator: "\0") ?? []
+        let environment = MachineProbe.text(of: "\(process)/environ")?.split(separator: "\0") ?? []
         let value = { (name: String) in
             environment.first { $0.hasPrefix("\(name)=") }.map { String($0.dropFirst(name.count + 1)) }
         }
@@ -42,7 +42,8 @@ struct PodNamespace: Sendable, Equatable {
         // The container decides what this file is, so it must not be a link or a FIFO.
         let resolver = "\(process)/root/etc/resolv.conf"
         var status = stat()
-        let text = lstat(resolver, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? HostProbe.text(of: resolver) ?? "" : ""
+        let text =
+            lstat(resolver, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? MachineProbe.text(of: resolver) ?? "" : ""
         let server = text.contains(".svc.") ? text.firstMatch(of: /nameserver +(\S+)/).flatMap { IPAddress(String($0.1)) } : nil
         self.path = "\(process)/ns/net"
         self.apiserver = apiserver

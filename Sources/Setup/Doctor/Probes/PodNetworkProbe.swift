@@ -6,7 +6,7 @@ import Intercept
 import NIOCore
 import Settings
 
-/// Asks the daemon for its pod routes, and tries them from the host.
+/// Asks the daemon for its pod routes, and tries them from the machine.
 struct PodNetworkProbe {
     var settings: InterceptSettings
     var daemon: DaemonFacts
@@ -42,7 +42,7 @@ struct PodNetworkProbe {
         return Dictionary(await targets.concurrentMap { ($0.description, await probe.handshake(with: $0)) }) { $1 }
     }
 
-    /// The kernel routes the host's packets before any rule sees them. Connecting a UDP socket asks it, and sends nothing.
+    /// The kernel routes the machine's packets before any rule sees them. Connecting a UDP socket asks it, and sends nothing.
     private static func lacksRoute(to cidr: String) -> Bool {
         guard let address = try? SocketAddress(ipAddress: String(cidr.prefix { $0 != "/" }), port: 9) else { return false }
         let descriptor = socket(address.protocol.rawValue, CInt(SOCK_DGRAM.rawValue), 0)

@@ -14,13 +14,13 @@ package struct TakenPort: Sendable {
     /// - Parameter advertised: if this machine has any of these, only they are tried.
     package init?(listener: HostPort, advertised: [HostPort]) {
         // Without the addresses there is nothing to try.
-        guard let host = try? HostNetworks.readForeign() else { return nil }
-        let own: [IPAddress] = host.addresses.map(\.address).filter(\.isRoutable).sorted { "\($0)" < "\($1)" }
+        guard let networks = try? MachineNetworks.readForeign() else { return nil }
+        let own: [IPAddress] = networks.addresses.map(\.address).filter(\.isRoutable).sorted { "\($0)" < "\($1)" }
         let named: [IPAddress] = ([listener] + advertised).compactMap(\.address).filter(own.contains)
         for address in (named.isEmpty ? own : named).prefix(Self.addressLimit) {
             guard let dialled = HostPort(host: .address(address), port: listener.port),
                 let reached = Self.destination(of: dialled),
-                let end = reached.address, reached.port != listener.port || !HostNetworks.isOwn(end)
+                let end = reached.address, reached.port != listener.port || !MachineNetworks.isOwn(end)
             else { continue }
             self.dialled = dialled
             self.reached = reached

@@ -4,7 +4,7 @@ import AdminModel
 /// The probe behind a finding, which `Tracer` can repeat to see where it is stopped.
 struct Lead: Sendable, Equatable {
     enum Sender: Sendable, Equatable {
-        case host
+        case thisMachine
         case pod(PodNamespace)
         /// This machine, with the mark and the source of its links.
         case link
@@ -20,7 +20,7 @@ struct Lead: Sendable, Equatable {
     var port: Int = 0
     /// The length of an echo's IP packet.
     var size: Int?
-    var sender: Sender = .host
+    var sender: Sender = .thisMachine
     /// The name or address of the machine at which the probe should arrive; nil if that is unknown, or runs no gotunnel.
     var receiver: String?
     /// The connection goes on with a TLS handshake, as the one that failed did.
@@ -50,7 +50,7 @@ struct Lead: Sendable, Equatable {
 
 extension Lead {
     /// Nil for a name.
-    init?(to target: HostPort, from sender: Sender = .host, at receiver: String? = nil) {
+    init?(to target: HostPort, from sender: Sender = .thisMachine, at receiver: String? = nil) {
         guard let address = target.address else { return nil }
         self.init(address: address, port: target.port, sender: sender, receiver: receiver)
     }

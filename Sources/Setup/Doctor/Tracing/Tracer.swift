@@ -31,7 +31,7 @@ struct Tracer: Sendable {
         evidence.isForPod = lead.mayMeetPolicy
         var local: Trace?
         do { local = try Trace(probe, needs: self.needs) } catch { evidence.refusals[self.name] = "\(error)" }
-        // Any controller may be the gateway to a host that runs no gotunnel.
+        // Any controller may be the gateway to a machine that runs no gotunnel.
         let gateways: [String] = evidence.receiver == nil && evidence.sender != self.name ? self.fleet?.controllers ?? [] : []
         let others = Set<String>([evidence.sender, evidence.receiver].compactMap(\.self) + gateways).subtracting([self.name])
         let watching: [String] = await self.ask(Inquiry(.watch, [probe]), of: others.sorted(), &evidence).map(\.machine)
@@ -56,7 +56,7 @@ struct Tracer: Sendable {
     private func ends(of lead: Lead) -> (sender: String?, receiver: String?) {
         let receiver: String? = lead.receiver.flatMap { self.fleet?.daemon(at: $0) }
         switch lead.sender {
-        case .host, .pod, .link: return (self.name, receiver)
+        case .thisMachine, .pod, .link: return (self.name, receiver)
         case .machine(let name): return (name, receiver)
         case .callBack: return (nil, self.name)
         }
@@ -81,7 +81,7 @@ struct Tracer: Sendable {
         let wait: Duration = min(self.timeout, Self.longestWait)
         var sender = ProbeSender(timeout: wait)
         switch lead.sender {
-        case .host: break
+        case .thisMachine: break
         case .pod(let pod): sender.open = { family, type, _ in pod.makeSocket(family, type) }
         case .link:
             sender.open = { [uplink, open = sender.open] family, type, transport in

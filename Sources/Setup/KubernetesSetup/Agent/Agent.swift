@@ -55,7 +55,7 @@ struct Agent: Sendable {
         let current: AgentConfiguration = try self.configuration()
         let given: [IPAddress] = (current.kubeletNodeIPs + current.nodeIPs).compactMap { IPAddress($0.value) }
         // If the kernel does not answer, `setUp` finds the conflict.
-        let taken: Set<IPAddress> = Set(((try? HostNetworks.readForeignAddresses()) ?? []).map(\.address))
+        let taken: Set<IPAddress> = Set(((try? MachineNetworks.readForeignAddresses()) ?? []).map(\.address))
         let possible: IPAddress? = given.last { !$0.isIPv6 && !$0.isLoopback && !taken.contains($0) }
         let assumed: NodeIP = address ?? NodeIP(ipv4: possible ?? NodeNetworkSettings.defaultCIDR.network)
         let warnings: [String] = try AgentPlan(current, of: self.unit, address: assumed, worker: worker, isNode: self.isNode)

@@ -89,7 +89,7 @@ struct CNISteps: Sendable {
         if let cilium = find(CNI.ciliumContainer) {
             let configuration: [String: String] = try await self.configMap("cilium-config", of: cilium)
             // Only a warning depends on it.
-            let uplink: Interface? = HostNetworks.defaultInterface.flatMap { try? Interface.named($0) }
+            let uplink: Interface? = MachineNetworks.defaultInterface.flatMap { try? Interface.named($0) }
             return (.cilium(configuration: configuration, uplinkMTU: uplink?.mtu ?? CNI.deviceMTU), nil)
         }
         if let cni = find(CNI.kubeRouterContainer).map(CNI.kubeRouter), cni != .unknown { return (cni, nil) }
@@ -118,7 +118,7 @@ struct CNISteps: Sendable {
                 Workload.List.self, "pods", "--namespace=\(namespace)", "--selector=k8s-app=calico-node")
             let outdated = pods?.items.first { pod in
                 pod.metadata.deletionTimestamp == nil && !CNI.usesNodeAddress(calico: pod)
-                    && pod.status?.hostIP.flatMap { IPAddress($0) }.map(HostNetworks.isOwn) == true
+                    && pod.status?.hostIP.flatMap { IPAddress($0) }.map(MachineNetworks.isOwn) == true
             }
             guard let name = outdated?.metadata.name else { return .unchanged }
             guard ContinuousClock.now < deadline else {

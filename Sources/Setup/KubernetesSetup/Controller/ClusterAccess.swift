@@ -127,7 +127,7 @@ package struct ClusterAccess: Sendable {
                 "\(self.kubectl.kubeconfig) has insecure-skip-tls-verify, but the server always verifies the apiserver. "
                     + "Replace that key with the cluster's certificate-authority.")
         }
-        if let apiserver = Self.address(in: self.kubectl.server), apiserver.address.map(HostNetworks.isOwn) != true {
+        if let apiserver = Self.address(in: self.kubectl.server), apiserver.address.map(MachineNetworks.isOwn) != true {
             warnings.append(
                 "The apiserver at \(apiserver) seems to be on another machine. Unless that runs gotunnel-server, it needs a route to "
                     + "node_cidr through this one, or kubectl logs, exec and webhooks will not reach workers. A managed apiserver "

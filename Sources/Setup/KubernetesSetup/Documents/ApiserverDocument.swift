@@ -3,7 +3,7 @@ import Yams
 
 import struct Kubernetes.ApiserverFlags
 
-/// A directory or file of the host that the apiserver's pod mounts at the same path.
+/// A directory or file of the machine that the apiserver's pod mounts at the same path.
 struct HostVolume {
     let name: String
     let path: String

@@ -70,11 +70,11 @@ package struct NodeNetworkSteps: Sendable {
         guard let network else { return try self.leave() }
         if let range = network.cidr.flatMap({ CIDR($0) }), range != self.existing.nodeCIDR,
             // The daemon checks this again, and reports a failure.
-            let host = try? HostNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: host)
+            let networks = try? MachineNetworks.readForeign(), let overlap = NodePlan.overlap(of: range, with: networks)
         {
             throw SetupError(.configuration, "the node network \(overlap) with --node-cidr")
         }
-        if let nodeIP, !HostNetworks.isOwn(nodeIP) {
+        if let nodeIP, !MachineNetworks.isOwn(nodeIP) {
             throw SetupError(
                 .configuration,
                 "this machine does not have the address \(nodeIP); get an invitation with its InternalIP as --node-ip")

@@ -97,7 +97,7 @@ struct Firewalld: HostFirewall {
         }
         guard await isActive() else { return }
         do {
-            // A reload with a faulty configuration would leave the host with firewalld's failsafe rules.
+            // A reload with a faulty configuration would leave the machine with firewalld's failsafe rules.
             try await run("--check-config")
         } catch {
             try files.rollBack()

@@ -1,6 +1,6 @@
 import Settings
 
-/// The steps that bring a host's active firewalls in line with a daemon's needs.
+/// The steps that bring a machine's active firewalls in line with a daemon's needs.
 package enum HostFirewalls {
     package static func all(for role: Role) -> [any HostFirewall] { [Ufw(owner: role.daemon), Firewalld(role)] }
 

@@ -1,6 +1,6 @@
 import Settings
 
-/// ufw drops packets for addresses other than the host's before it applies `ufw allow`, so the mark goes into `before.rules`.
+/// ufw drops packets for addresses other than the machine's before it applies `ufw allow`, so the mark goes into `before.rules`.
 struct Ufw: HostFirewall {
     let name = "ufw"
     let owner: String

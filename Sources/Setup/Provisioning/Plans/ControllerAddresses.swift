@@ -111,10 +111,10 @@ package struct ControllerAddresses: Sendable, Equatable {
     }
 
     /// Returns a warning if the other controllers would dial what looks like a virtual address of keepalived or kube-vip.
-    package func virtualPeerAddress(on host: HostNetworks) -> String? {
+    package func virtualPeerAddress(on networks: MachineNetworks) -> String? {
         guard options.peer == nil, let address = peer.address, !address.isIPv6, !address.isLoopback else { return nil }
-        let beside: [HostNetworks.Address] = host.addresses.filter { $0.address != address && $0.subnet.contains(address) }
-        guard host.addresses.contains(where: { $0.address == address && $0.subnet == CIDR(address) }),
+        let beside: [MachineNetworks.Address] = networks.addresses.filter { $0.address != address && $0.subnet.contains(address) }
+        guard networks.addresses.contains(where: { $0.address == address && $0.subnet == CIDR(address) }),
             let own = beside.map(\.address.description).min()
         else { return nil }
         return "\(address) looks like a virtual address, and the other controllers would lose this one when it moves; "

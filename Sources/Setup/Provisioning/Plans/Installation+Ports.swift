@@ -22,7 +22,7 @@ extension Installation {
         if let node = settings?.kubernetes, !node.allowsDirectLinks { return self.record?.directListen }
         var wanted: HostPort? = present
         // If the routes cannot be read, the listener stays as it is.
-        if present.address == .any, let host = try? HostNetworks.read(), host.routedFamilies.contains(.ipv6) {
+        if present.address == .any, let networks = try? MachineNetworks.read(), networks.routedFamilies.contains(.ipv6) {
             wanted = HostPort("[::]:\(present.port)")
         }
         if let taken = wanted, self.otherListeners.owner(of: taken) != nil { wanted = self.otherListeners.alternative(to: taken) }

@@ -188,7 +188,7 @@ package struct Installation: Sendable {
         return SetupError(.configuration, "\(configurationPath) was not written by gotunnelctl; \(remedy)")
     }
 
-    /// The name that a command uses: the requested one, else the one in use, else the host's.
+    /// The name that a command uses: the requested one, else the one in use, else the host name.
     package func name(requested: String?, mayChange: Bool = false) throws(SetupError) -> String {
         let text = requested ?? record?.name ?? machine.hostName
         guard let name = Names.processName(text) else {

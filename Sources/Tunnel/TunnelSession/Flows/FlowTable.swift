@@ -25,7 +25,7 @@ struct FlowTable: Sendable {
     private static let sweepInterval = Duration.seconds(1)
 
     private var entries: [StreamID: Entry] = [:]
-    /// This end's flows whose OPEN has no answer yet, by source host and in all.
+    /// This end's flows whose OPEN has no answer yet, by source address and in all.
     private var unanswered: [Substring: Int] = [:]
     private var unansweredCount = 0
     /// When to call `expired` next; nil while there are no flows.
@@ -34,7 +34,7 @@ struct FlowTable: Sendable {
     var count: Int { self.entries.count }
     var ids: [StreamID] { self.entries.keys.sorted() }
 
-    /// Whether this end may open a flow for `source`. One host gets half of the window, so that its flood leaves room for others.
+    /// Whether this end may open a flow for `source`. One address gets half of the window, so that its flood leaves room for others.
     func mayOpen(source: String) -> Bool {
         self.unansweredCount < Self.window && self.unanswered[Self.host(of: source), default: 0] < Self.window / 2
     }
@@ -82,7 +82,7 @@ struct FlowTable: Sendable {
 
     /// The flows that make room for new ones: a sixteenth at a time, which spreads the cost of sorting.
     ///
-    /// Victims come from the end that opened more flows, and there from the hosts with the most flows, least recently used first.
+    /// Victims come from the end that opened more flows, and there from the addresses with the most flows, least recently used first.
     /// A flood of new flows thus displaces its own.
     func victims() -> [StreamID] {
         let isOwn = self.entries.values.count(where: \.isOwn) * 2 > self.count

@@ -2,7 +2,7 @@ import Glibc
 
 /// Identifies sockets across processes.
 package enum SocketCookie {
-    /// The socket's cookie, unique on this host until reboot; nil if `descriptor` is not an open socket.
+    /// The socket's cookie, unique on this machine until reboot; nil if `descriptor` is not an open socket.
     package static func of(_ descriptor: CInt) -> UInt64? {
         var cookie: UInt64 = 0
         var size = socklen_t(MemoryLayout<UInt64>.size)

@@ -4,7 +4,7 @@ import NIOPosix
 import Support
 import TunnelWire
 
-/// A health check that sends an empty datagram, and passes unless the target's host reports that the port is closed.
+/// A health check that sends an empty datagram, and passes unless the target's machine reports that the port is closed.
 package enum UDPProbe {
     /// Nil if an address of the target is not refused within `timeout`, otherwise the printable reason.
     package static func check(_ target: DialTarget, timeout: Duration, group: any EventLoopGroup) async -> String? {

@@ -67,7 +67,7 @@ package struct NameResolver: Sendable {
 
     private let lookups: Lookups
 
-    /// For server names. Omits address families for which this host has no non-loopback address.
+    /// For server names. Omits address families for which this machine has no non-loopback address.
     package static let ofServers = NameResolver(pool: startedPool(4), flags: AI_ADDRCONFIG)
     /// For targets, many of which are local. A separate pool, so that repeated lookups of an unresolvable target cannot keep a
     /// client from resolving its servers.

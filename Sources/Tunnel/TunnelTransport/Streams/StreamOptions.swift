@@ -14,7 +14,7 @@ enum StreamOptions {
     /// TCP keepalive (tcp(7)): after 30 s of silence, three probes 10 s apart.
     ///
     /// A program's own keepalive does not cross the tunnel, because the kernel at its end answers it. Without ours, a connection
-    /// from a host that lost power would stay open for ever, along with its stream and its backend connection.
+    /// from a machine that lost power would stay open for ever, along with its stream and its backend connection.
     static let keepalive: [(option: ChannelOptions.Types.SocketOption, value: Int)] = [
         (.socketOption(.so_keepalive), 1),
         // TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_KEEPCNT of <linux/tcp.h>.

@@ -44,7 +44,7 @@ final class TargetDialer {
                 // Set before connecting, so that the advertised window matches.
                 try options.setOption(.socketOption(.so_rcvbuf), value: StreamOptions.receiveBuffer)
             }
-            // Skip TCP keepalive on loopback: the peer cannot vanish while this host is up.
+            // Skip TCP keepalive on loopback: the peer cannot vanish while this machine is up.
             for entry in StreamOptions.keepalive where target.loopback == nil {
                 try options.setOption(entry.option, value: entry.value)
             }

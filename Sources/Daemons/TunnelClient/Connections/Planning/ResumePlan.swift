@@ -139,14 +139,14 @@ struct ResumePlan: Sendable {
     ) -> Step {
         self.failures += 1
         switch (kind, failure) {
-        // The name's old address may now be another host's, so try the new ones before trusting this failure.
+        // The name's old address may now be another machine's, so try the new ones before trusting this failure.
         case (.own, _) where self.turn == 0 && !paths.moved.isEmpty: break
         case (.own, .connectionRefused) where !paths.isShared: return self.refused(paths)
         case (.detour, _) where self.refusals >= 2: return .abandon
         // The server may have restarted when it moved, as a pod does.
         case (.own, .otherInstance), (.moved, .otherInstance): return .replace
         case (.own, .unknownSession), (.detour, .unknownSession): return .abandon
-        // Another address may be another host by now, whose answer says nothing about the session.
+        // Another address may be another machine by now, whose answer says nothing about the session.
         default: break
         }
         self.refusals = 0
@@ -155,7 +155,7 @@ struct ResumePlan: Sendable {
         return .resume(after: self.backoff.next(atMost: limit, using: &rng))
     }
 
-    /// A firewall refuses as a host without the process does. One dial through another server tells them apart.
+    /// A firewall refuses as a machine without the process does. One dial through another server tells them apart.
     private mutating func refused(_ paths: Paths) -> Step {
         self.refusals += 1
         if self.refusals >= 2, paths.targets.contains(where: { $0.kind == .detour }) {

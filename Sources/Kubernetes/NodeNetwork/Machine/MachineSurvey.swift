@@ -2,8 +2,8 @@ import Addresses
 import Netlink
 import Support
 
-/// Reads `HostFacts` from the kernel. Every method blocks.
-struct HostSurvey {
+/// Reads `MachineFacts` from the kernel. Every method blocks.
+struct MachineSurvey {
     /// A machine's own DNS queries skip the node network's rules, so they show the route that it has by itself.
     static let exemptFlow = Route.Flow(udpPort: AdmittedTraffic.dnsPort)
     /// Each of the machine's IPv6 addresses costs a request.
@@ -13,14 +13,15 @@ struct HostSurvey {
     private let watchlist: Watchlist
     private let device: UInt32?
     private let interfaceNames: [UInt32: String]
-    private let tunnelDevices: [HostFacts.TunnelDevice]
+    private let tunnelDevices: [MachineFacts.TunnelDevice]
     private let ciliumPodRanges: [CIDR]
-    private let networks: HostNetworks
+    private let networks: MachineNetworks
     /// Other programs' routes that are on the watchlist, in all tables.
     private let routes: [Route]
 
     init(_ input: NodeInput, watching watchlist: Watchlist, device: UInt32?) throws(KernelError) {
-        var networks: HostNetworks = HostNetworks(addresses: try HostNetworks.readAddresses()).excluding(interface: device)
+        var networks: MachineNetworks = MachineNetworks(addresses: try MachineNetworks.readAddresses()).excluding(
+            interface: device)
         let interfaces: [Interface] = try Interface.all()
         let cilium: UInt32? = interfaces.first { $0.name == KnownInterface.ciliumHost }?.index
         var routes: [Route] = []
@@ -38,13 +39,13 @@ struct HostSurvey {
         self.watchlist = watchlist
         self.device = device
         self.interfaceNames = Dictionary(interfaces.map { ($0.index, $0.name) }) { $1 }
-        self.tunnelDevices = interfaces.compactMap(HostFacts.TunnelDevice.init).sorted { $0.name < $1.name }
+        self.tunnelDevices = interfaces.compactMap(MachineFacts.TunnelDevice.init).sorted { $0.name < $1.name }
         self.ciliumPodRanges = ciliumPodRanges
         self.networks = networks
         self.routes = routes
     }
 
-    func facts(for assignment: NodeAssignment) throws(KernelError) -> HostFacts {
+    func facts(for assignment: NodeAssignment) throws(KernelError) -> MachineFacts {
         let family = AddressFamily(assignment.address)
         let rules: [RoutingRule] = try RoutingRule.all(family)
         let tables: Set<UInt32> = Set(rules.compactMap(\.table)).union([Route.mainTable])
@@ -59,14 +60,14 @@ struct HostSurvey {
                 table: route.table, length: route.destination.length, interfaces: Set(self.names(of: route.exits)),
                 gateways: Set(route.gateways))
         }
-        var inEffect: [HostFacts.OwnRoute] = []
+        var inEffect: [MachineFacts.OwnRoute] = []
         for route in routes where try self.isInEffect(route) {
             inEffect.append(
                 .init(destination: route.destination, interfaces: self.names(of: route.exits), gateways: route.gateways))
         }
         let defaultExits: [UInt32] = routes.filter(\.destination.isDefault).flatMap(\.exits)
         let isOnline: Bool = hasRouteToLink ? true : try self.mayLinkOtherwise()
-        return HostFacts(
+        return MachineFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             routerInterfaces: self.names(of: defaultExits + self.networks.interfacesWithGateway),
             tunnelDevices: self.tunnelDevices,
@@ -91,7 +92,7 @@ struct HostSurvey {
         return !taken.destination.isDefault
     }
 
-    private func summary(of rules: [RoutingRule], routes: [Route], _ assignment: NodeAssignment) -> HostFacts.OtherRules {
+    private func summary(of rules: [RoutingRule], routes: [Route], _ assignment: NodeAssignment) -> MachineFacts.OtherRules {
         let nodes = RangeSet(assignment.ranges + (self.input.isWorker ? assignment.hosts.map { CIDR($0) } : []))
         let byTable: [UInt32: [Route]] = Dictionary(grouping: routes, by: \.table)
         let overlays: [(source: CIDR, routes: [Route])] = rules.compactMap { rule in
@@ -101,7 +102,7 @@ struct HostSurvey {
             return Self.isOverlay(routes.map(\.destination), among: nodes) ? (source, routes) : nil
         }
         let tables = NodeRouteTables(self.input.intercept)
-        return HostFacts.OtherRules(
+        return MachineFacts.OtherRules(
             priorities: RulePriorities(among: rules, table: UInt32(self.input.intercept.routeTable)),
             overlaySources: overlays.map(\.source).withoutDuplicates(),
             overlayInterfaces: self.names(of: overlays.flatMap(\.routes).flatMap(\.exits)),
@@ -119,7 +120,7 @@ struct HostSurvey {
         !destinations.contains(where: \.isDefault) && destinations.contains { $0 == CIDR($0.network) && nodes.overlaps($0) }
     }
 
-    private func defaultRoute(_ family: AddressFamily) throws(KernelError) -> HostFacts.DefaultRoute {
+    private func defaultRoute(_ family: AddressFamily) throws(KernelError) -> MachineFacts.DefaultRoute {
         if let route = try self.lookUp(family.anyOnTheInternet, Route.Flow()), route.destination.isDefault { return .present }
         return try Route.isBlocked(family.anyOnTheInternet, Route.Flow()) ? .blocked : .missing
     }
@@ -157,7 +158,7 @@ struct HostSurvey {
     }
 }
 
-extension HostNetworks {
+extension MachineNetworks {
     /// Whether it is a route of the main table by that interface, to a range that has an address of that interface.
     func isRoute(_ route: Route, aroundAddressOf interface: UInt32?) -> Bool {
         guard let interface, route.table == Route.mainTable, route.exits == [interface] else { return false }

@@ -11,7 +11,7 @@ import Support
 import TunnelWire
 
 /// This machine: its files, systemd, the firewall, and the daemon's admin socket.
-package struct LocalHost: SetupHost {
+package struct LocalMachine: SetupTarget {
     /// Returns a client that dials as this worker's daemon does, and the servers' addresses.
     package typealias Dialer = @Sendable (_ worker: Installation) throws -> (client: EnrolmentClient, addresses: [PeerAddress])
 
@@ -100,7 +100,7 @@ package struct LocalHost: SetupHost {
         guard steps.isEmpty, geteuid() == 0, needs != FirewallNeeds(), let listing = await FirewallListing.read() else {
             return FirewallChange(steps: steps)
         }
-        let blocks: [PlainFirewall.Block] = PlainFirewall.blocks(of: needs, uplink: HostNetworks.defaultInterface, in: listing)
+        let blocks: [PlainFirewall.Block] = PlainFirewall.blocks(of: needs, uplink: MachineNetworks.defaultInterface, in: listing)
         return FirewallChange(steps: [], warnings: blocks.isEmpty ? [] : ["The firewall's \(blocks.message); \(blocks.remedy)."])
     }
 

@@ -10,17 +10,17 @@ import Settings
 /// `outside`.
 enum InheritedLANs {
     /// Blocks.
-    static func find(_ input: NodeInput, _ facts: [HostFacts]) -> [String] {
+    static func find(_ input: NodeInput, _ facts: [MachineFacts]) -> [String] {
         Self.select(input, facts) { address in
             // The lookup fails if there is no route.
-            let route: Route? = try? Route.lookUp(address, HostSurvey.exemptFlow)
+            let route: Route? = try? Route.lookUp(address, MachineSurvey.exemptFlow)
             return route?.interface.flatMap { facts[0].interfaceNames[$0] }
         }
     }
 
     /// Sorted. Pure.
     /// - Parameter interface: the one by which this machine reaches an address.
-    static func select(_ input: NodeInput, _ facts: [HostFacts], interface: (IPAddress) -> String?) -> [String] {
+    static func select(_ input: NodeInput, _ facts: [MachineFacts], interface: (IPAddress) -> String?) -> [String] {
         let entries: [InterfaceRoles.Entry] = InterfaceRoles(input, facts).entries
         // A caller in a connected subnet counted as a reverse proxy in the worker's own LAN, if there was another way out.
         let hasRouter: Bool = entries.contains { $0.reason == .router }

@@ -4,8 +4,8 @@ import Netlink
 import Provisioning
 import Settings
 
-/// The machine that `SetupProcedure` changes, as far as one daemon is concerned. `LocalHost` is the real one.
-package protocol SetupHost: Sendable {
+/// The machine that `SetupProcedure` changes, as far as one daemon is concerned. `LocalMachine` is the real one.
+package protocol SetupTarget: Sendable {
     /// Stops at the first step that fails.
     func run(_ steps: [Step], reportingTo console: any SetupConsole) async throws
     /// Ctrl-C has no effect for as long as the result exists.

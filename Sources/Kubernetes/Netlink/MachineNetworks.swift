@@ -3,7 +3,7 @@ import CNetlink
 import Settings
 
 /// What this machine needs to stay reachable, and what is therefore never diverted.
-package struct HostNetworks: Sendable, Equatable {
+package struct MachineNetworks: Sendable, Equatable {
     package struct Address: Sendable, Hashable {
         package var address: IPAddress
         /// The connected subnet, or the peer of a point-to-point link.
@@ -22,7 +22,7 @@ package struct HostNetworks: Sendable, Equatable {
     package var addresses: Set<Address>
     package var gateways: Set<IPAddress>
     /// The interfaces with an IPv6 router. Its address is usually link-local, and so does not tell the interface.
-    package var ipv6Uplinks: Set<UInt32> = []
+    package var ipv6RouterInterfaces: Set<UInt32> = []
     /// The families for which the main table has a default route, apart from that of the node network.
     package var routedFamilies: Set<AddressFamily> = []
 
@@ -46,23 +46,23 @@ package struct HostNetworks: Sendable, Equatable {
         return addresses
     }
 
-    package static func read() throws(KernelError) -> HostNetworks {
-        var host = HostNetworks(addresses: try Self.readAddresses())
+    package static func read() throws(KernelError) -> MachineNetworks {
+        var networks = MachineNetworks(addresses: try Self.readAddresses())
         let device = try Interface.named(NodeNetworkSettings.interface)?.index
         for family in [AddressFamily.ipv4, .ipv6] {
             _ = try Route.all(in: Route.mainTable, family) { route in
-                host.add(route, device: device)
+                networks.add(route, device: device)
                 return false
             }
         }
-        return host
+        return networks
     }
 
     /// - Parameter route: of the main table.
     package mutating func add(_ route: Route, device: UInt32?) {
         let gateways: [IPAddress] = Self.gateways(of: route, device: device)
         self.gateways.formUnion(gateways)
-        if gateways.contains(where: \.isIPv6), let interface = route.interface { self.ipv6Uplinks.insert(interface) }
+        if gateways.contains(where: \.isIPv6), let interface = route.interface { self.ipv6RouterInterfaces.insert(interface) }
         if route.destination.length == 0, device == nil || route.interface != device {
             self.routedFamilies.insert(AddressFamily(route.destination.network))
         }
@@ -101,14 +101,14 @@ package struct HostNetworks: Sendable, Equatable {
     }
 
     /// Leaves out what belongs to one interface.
-    package func excluding(interface index: UInt32?) -> HostNetworks {
-        var host: HostNetworks = self
-        host.addresses = self.addresses.filter { $0.interface != index }
-        return host
+    package func excluding(interface index: UInt32?) -> MachineNetworks {
+        var networks: MachineNetworks = self
+        networks.addresses = self.addresses.filter { $0.interface != index }
+        return networks
     }
 
     /// Leaves out the node network's own device.
-    package static func readForeign() throws(KernelError) -> HostNetworks {
+    package static func readForeign() throws(KernelError) -> MachineNetworks {
         try Self.read().excluding(interface: try Interface.named(NodeNetworkSettings.interface)?.index)
     }
 
@@ -138,7 +138,7 @@ package struct HostNetworks: Sendable, Equatable {
     }
 }
 
-extension HostNetworks.Address {
+extension MachineNetworks.Address {
     fileprivate static let headerLength = MemoryLayout<ifaddrmsg>.size
 
     init?(_ body: ArraySlice<UInt8>) {

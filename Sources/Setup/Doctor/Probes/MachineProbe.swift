@@ -6,7 +6,7 @@ import Settings
 import Support
 
 /// Reads the state of the local daemon and of the kernel.
-enum HostProbe {
+enum MachineProbe {
     static func daemon(_ role: Role, config: String, socket: String, timeout: Duration) async -> DaemonFacts {
         DaemonFacts(
             role: role, config: config, socket: socket, state: await Self.state(role, socket, timeout),
@@ -47,7 +47,7 @@ enum HostProbe {
     }
 
     /// Reads the sysctls instead of trying an algorithm on a socket: root may use any, and would load its module by trying.
-    static func host(pid: Int32?, stateDirectory: String) -> ResourceFacts {
+    static func resources(pid: Int32?, stateDirectory: String) -> ResourceFacts {
         func sysctl(_ name: String) -> [String] { Self.words(of: "/proc/sys/net/\(name)") }
         let conntrack = ["count", "max"].flatMap { sysctl("netfilter/nf_conntrack_\($0)") }.compactMap { Int($0) }
         return ResourceFacts(

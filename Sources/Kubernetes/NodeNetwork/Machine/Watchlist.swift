@@ -20,12 +20,12 @@ struct Watchlist: Sendable {
     /// - Parameters:
     ///   - facts: of the last survey, for each family.
     ///   - device: its index at that time.
-    func needsSurvey(after event: RoutingEvent, facts: [HostFacts], device: UInt32?) -> Bool {
+    func needsSurvey(after event: RoutingEvent, facts: [MachineFacts], device: UInt32?) -> Bool {
         switch event {
         case .rule: return true
         case .sysctl(let interface): return interface == nil || interface == device
         case .address(let address, _) where address.interface == device: return true
-        case .interface(let interface) where HostFacts.TunnelDevice(interface) != nil: return true
+        case .interface(let interface) where MachineFacts.TunnelDevice(interface) != nil: return true
         case .interface(let interface) where facts.contains(where: { Self.matters(interface.name, to: $0) }): return true
         case .route(let route, _) where self.includes(route): return true
         case .route(let route, _) where facts.contains(where: { Self.leadsToCiliumsPods(route, $0) }): return true
@@ -33,12 +33,12 @@ struct Watchlist: Sendable {
         }
     }
 
-    private static func leadsToCiliumsPods(_ route: Route, _ facts: HostFacts) -> Bool {
+    private static func leadsToCiliumsPods(_ route: Route, _ facts: MachineFacts) -> Bool {
         let isCiliums: Bool = route.interface.flatMap { facts.interfaceNames[$0] } == KnownInterface.ciliumHost
         return isCiliums && facts.networks.isRoute(route, aroundAddressOf: route.interface)
     }
 
-    private static func matters(_ name: String, to facts: HostFacts) -> Bool {
+    private static func matters(_ name: String, to facts: MachineFacts) -> Bool {
         let showsNewCNI: Bool = KnownInterface.showsOwnPools(name) && !facts.hasCNIWithOwnPools
         let isInFacts: Bool =
             facts.routerInterfaces.contains(name) || facts.tunnelDevices.contains { $0.name == name }

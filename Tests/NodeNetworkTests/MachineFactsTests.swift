@@ -5,7 +5,7 @@ import Testing
 @testable import Netlink
 @testable import NodeNetwork
 
-@Suite struct HostFactsTests {
+@Suite struct MachineFactsTests {
     private var machine = Machine()
 
     @Test mutating func theLastAnswersStayWhileTheUplinkIsDown() {
@@ -61,17 +61,17 @@ import Testing
     ])
     func anOverlaysTableHasNodesAndNoDefaultRoute(destinations: [String], isOverlay: Bool) {
         let nodes = RangeSet([NodeNetworkSettings.defaultCIDR, cidr("10.0.0.11")])
-        #expect(HostSurvey.isOverlay(destinations.map(cidr), among: nodes) == isOverlay)
+        #expect(MachineSurvey.isOverlay(destinations.map(cidr), among: nodes) == isOverlay)
     }
 
     @Test func anOverlaysNextHopIsNoGateway() {
         var route = Route(destination: cidr("192.168.7.0/26"), table: 0, interface: 5, gateways: [ip("10.0.0.11")])
-        #expect(HostNetworks.gateways(of: route, device: 9) == route.gateways)
-        #expect(HostNetworks.gateways(of: route, device: 5).isEmpty)
+        #expect(MachineNetworks.gateways(of: route, device: 9) == route.gateways)
+        #expect(MachineNetworks.gateways(of: route, device: 5).isEmpty)
         route.isOnLink = true
-        #expect(HostNetworks.gateways(of: route, device: 9).isEmpty)
+        #expect(MachineNetworks.gateways(of: route, device: 9).isEmpty)
         route.destination = AddressFamily.ipv4.everything
-        #expect(HostNetworks.gateways(of: route, device: 9) == route.gateways)
+        #expect(MachineNetworks.gateways(of: route, device: 9) == route.gateways)
     }
 
     @Test func onlyACNIsInterfacesLeadToPods() {

@@ -8,16 +8,17 @@ struct OwnPodRanges: Sendable, Equatable {
     /// The operator has written these in `kubernetes.pod_cidrs`.
     let stated: [CIDR]
 
-    func known(on facts: HostFacts) -> [CIDR] { self.stated + self.podCIDRsInUse(on: facts) }
+    func known(on facts: MachineFacts) -> [CIDR] { self.stated + self.podCIDRsInUse(on: facts) }
 
     /// The interfaces that have an address in a podCIDR, or a route into a stated range.
-    func interfaces(on facts: HostFacts) -> [String] {
+    func interfaces(on facts: MachineFacts) -> [String] {
         guard !facts.hasCNIWithOwnPools else { return [] }
         let inUse = RangeSet(self.podCIDRsInUse(on: facts))
         let byAddress: [String] = facts.addresses.filter { inUse.contains($0.address) }.compactMap {
             facts.interfaceNames[$0.interface]
         }
-        let routes: [HostFacts.OwnRoute] = facts.routes.filter { route in self.stated.contains { $0.contains(route.destination) }
+        let routes: [MachineFacts.OwnRoute] = facts.routes.filter { route in
+            self.stated.contains { $0.contains(route.destination) }
         }
         return byAddress + routes.flatMap(\.interfaces)
     }
@@ -28,10 +29,10 @@ struct OwnPodRanges: Sendable, Equatable {
     ///
     /// If the machine is itself the router 192.168.1.1 of such a LAN, the machines there count as pods and may enter the cluster.
     /// If a CNI's bridge is missed, it is outside, and its pods are kept out. `kubernetes.interfaces` corrects either.
-    private func podCIDRsInUse(on facts: HostFacts) -> [CIDR] {
+    private func podCIDRsInUse(on facts: MachineFacts) -> [CIDR] {
         guard !facts.hasCNIWithOwnPools else { return [] }
         return self.podCIDRs.filter { range in
-            let own: Set<HostNetworks.Address> = facts.networks.addresses.filter { $0.subnet.overlaps(range) }
+            let own: Set<MachineNetworks.Address> = facts.networks.addresses.filter { $0.subnet.overlaps(range) }
             return own.contains { $0.address == range.firstHost } && own.allSatisfy { range.contains($0.subnet) }
         }
     }

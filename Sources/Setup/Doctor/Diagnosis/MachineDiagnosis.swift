@@ -3,16 +3,17 @@ import Daemon
 import Support
 
 /// The checks `congestion`, `offload`, `limits` and `expiry`.
-enum HostDiagnosis {
+enum MachineDiagnosis {
     /// The daemons accept no connections when only this many descriptors are left.
     private static let descriptorReserve = 32
     private static let lowDescriptorLimit = 4_096
     private static let expiryNotice = 30 * 86_400.0
 
     /// - Parameter inUse: what the running daemon reports.
-    static func congestion(setting: String, inUse: String?, host: ResourceFacts) -> Finding {
+    static func congestion(setting: String, inUse: String?, resources: ResourceFacts) -> Finding {
         let wanted = setting == "system" ? nil : setting == "auto" ? "bbr" : setting
-        let predicted = wanted.flatMap { host.allowedCongestionControl.contains($0) ? $0 : nil } ?? host.defaultCongestionControl
+        let predicted =
+            wanted.flatMap { resources.allowedCongestionControl.contains($0) ? $0 : nil } ?? resources.defaultCongestionControl
         guard let actual = inUse ?? predicted else { return Finding(.congestion, .skipped, "/proc/sys/net cannot be read") }
         guard let wanted, wanted != actual else {
             return Finding(.congestion, .ok, "links \(inUse == nil ? "would use" : "use") \(actual)")
@@ -20,7 +21,7 @@ enum HostDiagnosis {
         let remedy =
             if wanted == predicted {
                 "new links will use it; restart the daemon to replace the current ones"
-            } else if host.availableCongestionControl.contains(wanted) {
+            } else if resources.availableCongestionControl.contains(wanted) {
                 "add \(wanted) to the sysctl net.ipv4.tcp_allowed_congestion_control"
             } else {
                 "run modprobe tcp_\(wanted), or change congestion_control"
@@ -46,19 +47,21 @@ enum HostDiagnosis {
     }
 
     /// - Parameter clientLimit: `limits.clients` of a server.
-    static func limits(daemon: DaemonFacts, host: ResourceFacts, clientLimit: Int?, stateDirectory: String) -> [Finding] {
+    static func limits(daemon: DaemonFacts, resources: ResourceFacts, clientLimit: Int?, stateDirectory: String) -> [Finding] {
         var findings = [
-            host.conntrack.flatMap { Self.usage($0, of: "conntrack entries", "raise the sysctl net.netfilter.nf_conntrack_max") },
-            host.disk.flatMap { Self.disk($0, of: daemon, directory: stateDirectory) },
+            resources.conntrack.flatMap {
+                Self.usage($0, of: "conntrack entries", "raise the sysctl net.netfilter.nf_conntrack_max")
+            },
+            resources.disk.flatMap { Self.disk($0, of: daemon, directory: stateDirectory) },
         ]
         guard let process = daemon.status?.process else {
             return findings.compactMap(\.self) + [Finding(.limits, .skipped, daemon.absence)]
         }
-        findings += [Self.descriptors(process, limit: host.descriptorLimit), Self.memory(process)]
+        findings += [Self.descriptors(process, limit: resources.descriptorLimit), Self.memory(process)]
         if let clients = daemon.server?.clients, let clientLimit {
             findings.append(Self.usage(.init(used: clients, limit: clientLimit), of: "client sessions", "raise limits.clients"))
         }
-        let summary = "\(process.openFds) of \(host.descriptorLimit ?? 0) file descriptors, \(Self.buffers(process))"
+        let summary = "\(process.openFds) of \(resources.descriptorLimit ?? 0) file descriptors, \(Self.buffers(process))"
         return findings.compactMap(\.self).orIfEmpty(Finding(.limits, .ok, summary))
     }
 
@@ -125,7 +128,7 @@ enum HostDiagnosis {
     private static func day(_ date: Timestamp) -> Substring { date.description.prefix { $0 != "T" } }
 }
 
-extension HostDiagnosis {
+extension MachineDiagnosis {
     static func socketBuffer(limitedBy sysctl: String) -> Finding {
         Finding(
             .limits, .warning, "\(sysctl) has limited a link's throughput in the last hour",

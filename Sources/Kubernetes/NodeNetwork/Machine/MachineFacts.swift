@@ -2,8 +2,8 @@ import Addresses
 import Netlink
 import Support
 
-/// What the node network has to know of a machine, in one address family. `HostSurvey` reads it from the kernel.
-struct HostFacts: Sendable, Equatable {
+/// What the node network has to know of a machine, in one address family. `MachineSurvey` reads it from the kernel.
+struct MachineFacts: Sendable, Equatable {
     /// A route that another program has made.
     struct OwnRoute: Sendable, Hashable {
         let destination: CIDR
@@ -54,7 +54,7 @@ struct HostFacts: Sendable, Equatable {
     }
 
     /// Of both families, and without the device.
-    let networks: HostNetworks
+    let networks: MachineNetworks
     /// A pod's interface that has come since the survey is missing.
     let interfaceNames: [UInt32: String]
     /// The interfaces with a default route or a gateway. Sorted.
@@ -77,7 +77,7 @@ struct HostFacts: Sendable, Equatable {
     var hasCilium: Bool { self.interfaceNames.values.contains(KnownInterface.ciliumHost) }
 
     /// Without the link-local ones, of which each pod's interface has one.
-    var addresses: Set<HostNetworks.Address> { self.networks.addresses.filter(\.address.isRoutable) }
+    var addresses: Set<MachineNetworks.Address> { self.networks.addresses.filter(\.address.isRoutable) }
 
     func addresses(of interface: String) -> [IPAddress] {
         self.addresses.filter { self.interfaceNames[$0.interface] == interface }.map(\.address)
@@ -92,9 +92,9 @@ struct HostFacts: Sendable, Equatable {
     /// While the machine is offline, keeps the routes and routers that it had before. Otherwise a Node that it reaches by
     /// `10.0.0.0/24 via 192.168.1.2` would seem to have lost that route, and packets would take another way for a moment when it
     /// returns.
-    func remembering(_ earlier: HostFacts?) -> HostFacts {
+    func remembering(_ earlier: MachineFacts?) -> MachineFacts {
         guard let earlier, earlier.connectivity != .neverOnline, self.connectivity != .online else { return self }
-        return HostFacts(
+        return MachineFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             routerInterfaces: Set(self.routerInterfaces + earlier.routerInterfaces).sorted(), tunnelDevices: self.tunnelDevices,
             ciliumPodRanges: self.ciliumPodRanges,
@@ -103,7 +103,7 @@ struct HostFacts: Sendable, Equatable {
     }
 }
 
-extension HostNetworks {
+extension MachineNetworks {
     func has(_ address: IPAddress) -> Bool { self.addresses.contains { $0.address == address } }
 
     func interface(onLinkWith address: IPAddress) -> UInt32? {
@@ -115,11 +115,11 @@ extension HostNetworks {
         let routers: Set<IPAddress> = self.gateways.subtracting(self.addresses.map(\.address))
         // A link-local address does not tell the interface.
         let located: [UInt32] = routers.filter { !$0.isIPv6 || $0.isRoutable }.compactMap(self.interface(onLinkWith:))
-        return self.ipv6Uplinks.union(located).sorted()
+        return self.ipv6RouterInterfaces.union(located).sorted()
     }
 }
 
-extension HostFacts.TunnelDevice {
+extension MachineFacts.TunnelDevice {
     /// Nil for any other interface.
     init?(_ interface: Interface) {
         let ipip: Traffic? = interface.kind == "ipip" && interface.isUp ? Traffic(.ipip) : nil

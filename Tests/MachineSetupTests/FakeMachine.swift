@@ -7,7 +7,7 @@ import Settings
 import Synchronization
 
 /// A machine with real files under a root directory. Its systemd, daemon, firewall and servers are a few variables.
-final class FakeHost: SetupHost {
+final class FakeMachine: SetupTarget {
     enum Fault: Sendable, Equatable {
         /// The step fails, and has no effect.
         case failure
@@ -33,14 +33,14 @@ final class FakeHost: SetupHost {
     }
 
     private final class Hold {
-        let host: FakeHost
+        let target: FakeMachine
 
-        init(_ host: FakeHost) {
-            self.host = host
-            host.state.withLock { $0.holds += 1 }
+        init(_ target: FakeMachine) {
+            self.target = target
+            target.state.withLock { $0.holds += 1 }
         }
 
-        deinit { self.host.state.withLock { $0.holds -= 1 } }
+        deinit { self.target.state.withLock { $0.holds -= 1 } }
     }
 
     /// A worker gets no link through this proxy, and a server does not start with this port.

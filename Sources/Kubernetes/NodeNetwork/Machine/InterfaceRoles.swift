@@ -69,7 +69,7 @@ struct InterfaceRoles: Sendable, Equatable {
     private let matches: [Match]
 
     /// - Parameter facts: of each family; IPv4 comes first.
-    init(_ input: NodeInput, _ facts: [HostFacts]) {
+    init(_ input: NodeInput, _ facts: [MachineFacts]) {
         let stated: [Match] = input.statedRoles.sorted { InterfacePattern.isMoreSpecific($0.key, than: $1.key) }.map {
             Match(pattern: $0, role: $1, mayLeadToOtherNodes: $1 == .pods)
         }
