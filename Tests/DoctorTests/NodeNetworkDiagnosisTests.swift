@@ -60,7 +60,7 @@ import Testing
 
     @Test func aSilentNodeIsNamedUnlessNoneAnswers() {
         func with(tried: Int) -> [Finding] {
-            self.findings(.client) { ($0.silentHosts, $0.triedHosts) = (["a": "timed out"], tried) }
+            self.findings(.client) { ($0.silentNodes, $0.triedNodes) = (["a": "timed out"], tried) }
         }
         #expect(with(tried: 2).blames(.nodes, .warning, "gotunnelctl nodes"))
         #expect(with(tried: 1).blames(.nodes, .warning, "no controller's kubelet answers through gotunnel0 (a: timed out)"))

@@ -22,13 +22,13 @@ import Testing
             switch self {
             case .plainWorker: break
             case .crowdedWorker:
-                machine.assignment.hosts.append(ip("203.0.113.12"))
+                machine.assignment.nonWorkers.append(ip("203.0.113.12"))
                 machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
                 machine.routes.removeAll { $0.destination.isDefault }
                 machine.defaultRoute = .missing
             case .dualStackWorker:
                 machine.assignment.isDualStack = true
-                machine.assignment.ipv6Hosts = [ip("10.0.0.11"): ip("2001:db8::11")]
+                machine.assignment.ipv6InternalIPs = [ip("10.0.0.11"): ip("2001:db8::11")]
                 machine.assignment.announced = [ip("203.0.113.11"): ip("10.0.0.11")]
                 machine.assignment.lanHosts = [lanHost("10.5.0.0/22", 8_080)]
                 machine.add("10.244.1.1", on: "cilium_host")
@@ -82,6 +82,6 @@ import Testing
         machine.input.fallback = .suspended
         #expect(machine.state.ipv4.routing.routes == given.state.ipv4.routing.routes)
         let added = machine.state.ruleset.sets.filter { !given.state.ruleset.sets.contains($0) }
-        #expect(added == [Ruleset.NamedSet("upgrade", .ipv4, expiring: given.assignment.hosts, seconds: 15)])
+        #expect(added == [Ruleset.NamedSet("upgrade", .ipv4, expiring: given.assignment.nonWorkers, seconds: 15)])
     }
 }

@@ -28,8 +28,8 @@ func lanHost(_ range: String, _ port: UInt16) -> LANHost {
 struct Machine {
     var input = NodeInput(
         assignment: NodeAssignment(
-            .worker(hostPorts: [:]), address: ip("198.19.0.1"), ranges: [NodeNetworkSettings.defaultCIDR],
-            hosts: [ip("10.0.0.11"), ip("198.19.255.254")]),
+            .worker(portsByNode: [:]), address: ip("198.19.0.1"), ranges: [NodeNetworkSettings.defaultCIDR],
+            nonWorkers: [ip("10.0.0.11"), ip("198.19.255.254")]),
         links: NodeInput.Links(servers: [endpoint("203.0.113.11:17000")]))
     var networks = MachineNetworks()
     var interfaceNames: [UInt32: String] = [:]
@@ -53,7 +53,7 @@ struct Machine {
         var machine = Machine(address: address, gateway: gateway)
         machine.input.links = NodeInput.Links()
         machine.assignment.address = ip("198.19.255.254")
-        machine.assignment.hosts = [address, peer, "198.19.255.253", "198.19.255.254"].map(ip)
+        machine.assignment.nonWorkers = [address, peer, "198.19.255.253", "198.19.255.254"].map(ip)
         machine.assignment.controllers = [address, peer].map(ip)
         machine.assignment.kind = .controller(.init(internalIP: ip(address), fallbacks: [ip(peer)]))
         return machine
@@ -62,7 +62,7 @@ struct Machine {
     static var ordinaryNode: Machine {
         var machine = Machine(address: "10.0.0.21", gateway: "10.0.0.1")
         machine.assignment.address = ip("10.0.0.21")
-        machine.assignment.hosts.append(ip("10.0.0.21"))
+        machine.assignment.nonWorkers.append(ip("10.0.0.21"))
         machine.assignment.kind = .ordinaryNode(fallbacks: [ip("10.0.0.11")])
         return machine
     }

@@ -138,7 +138,7 @@ import Testing
         var assignment = self.machine.assignment
         assignment.controllers = [ip("10.0.0.11")]
         assignment.announced = [ip("203.0.113.11"): ip("10.0.0.11")]
-        assignment.kind = .worker(hostPorts: [ip("10.0.0.11"): [PortRange(22...22), PortRange(5_000...5_010)]])
+        assignment.kind = .worker(portsByNode: [ip("10.0.0.11"): [PortRange(22...22), PortRange(5_000...5_010)]])
         var worker = NodeAssignmentFile.Contents(assignment: assignment)
         worker.learned.provenDefaultRoute = DefaultRouteEntry(
             table: 254, length: 0, interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
@@ -158,7 +158,8 @@ import Testing
         try text.write(toFile: file.path, atomically: false, encoding: .utf8)
         let first = try #require(file.load(as: .client))
         #expect(
-            first.assignment == .init(.worker(hostPorts: [:]), address: assignment.address, ranges: assignment.ranges, hosts: []))
+            first.assignment
+                == .init(.worker(portsByNode: [:]), address: assignment.address, ranges: assignment.ranges, nonWorkers: []))
         #expect(first.learned.inheritedLANs == nil, "the migration is due")
         try file.save(first)
         #expect(file.load(as: .client) == first, "and stays due until the worker has linked")

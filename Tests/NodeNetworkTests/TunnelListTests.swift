@@ -16,7 +16,7 @@ import Testing
             ("10.0.0.11", nil, "10.0.0.11", false), ("203.0.113.1", nil, "203.0.113.11", false),
         ] as [(String, String?, String, Bool)])
     mutating func everyPortEntersOnlyForANodeThatWasOutOfReach(node: String, route: String?, link: String, entersWhole: Bool) {
-        self.machine.assignment.hosts = [ip(node)]
+        self.machine.assignment.nonWorkers = [ip(node)]
         self.machine.dial("\(link):17000")
         if let route { self.machine.route(route, via: "192.168.1.2") }
         #expect(self.machine.destinations(in: 17_002).contains("\(node)/32") == entersWhole)
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test mutating func aWorkerNeverSteersItsOwnAddressOrGateway() {
-        self.machine.assignment.hosts += ["192.168.1.1", "192.168.1.10", "192.168.1.77"].map(ip)
+        self.machine.assignment.nonWorkers += ["192.168.1.1", "192.168.1.10", "192.168.1.77"].map(ip)
         #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "192.168.1.77"].map(cidr))
         #expect(self.machine.list.ranges(.routers) == [cidr("192.168.1.1")])
         #expect(
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test mutating func aPodsAddressIsNoMachineUnlessAControllerHasIt() {
-        self.machine.assignment.hosts += ["10.244.2.5", "10.244.2.11"].map(ip)
+        self.machine.assignment.nonWorkers += ["10.244.2.5", "10.244.2.11"].map(ip)
         self.machine.assignment.controllers = [ip("10.244.2.11")]
         self.machine.route("10.244.2.0/24", via: "10.244.2.0", on: "flannel.1")
         #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "10.244.2.11"].map(cidr))
@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test mutating func aNullRouteIsNoWayToANode() {
-        self.machine.assignment.hosts += ["10.1.0.7", "198.51.100.7", "192.0.2.7"].map(ip)
+        self.machine.assignment.nonWorkers += ["10.1.0.7", "198.51.100.7", "192.0.2.7"].map(ip)
         self.machine.route("10.1.0.0/16", via: "192.168.1.2")
         self.machine.routes += ["10.0.0.0/8", "198.51.100.0/24"].map {
             .init(destination: cidr($0), interfaces: [], gateways: [])
@@ -114,7 +114,7 @@ import Testing
 
     @Test(arguments: [MachineFacts.DefaultRoute.present, .missing])
     mutating func aLinkIsKeptOutOfTheDeviceEvenAsTheRouteOfLastResortGoes(defaultRoute: MachineFacts.DefaultRoute) {
-        self.machine.assignment.hosts = [ip("203.0.113.11")]
+        self.machine.assignment.nonWorkers = [ip("203.0.113.11")]
         self.machine.defaultRoute = defaultRoute
         let output = self.machine.state.ruleset.chains.first { $0.name == "default_output" }
         #expect(output?.rules.first?.last == .goto("no_route"))
@@ -123,7 +123,7 @@ import Testing
     @Test mutating func thePodsQueriesEnterOnlyIfANodeAdmitsDNS() {
         #expect(self.machine.list.exemptions == [.init(target: .dns, senders: .all)])
         var listening = self.machine
-        listening.assignment.kind = .worker(hostPorts: [ip("10.0.0.11"): [PortRange(53...53)]])
+        listening.assignment.kind = .worker(portsByNode: [ip("10.0.0.11"): [PortRange(53...53)]])
         self.machine.assignment.clusterPorts = [PortRange(1...1_023)]
         for machine in [listening, self.machine] { #expect(machine.list.exemptions == [.init(target: .dns, senders: .machine)]) }
     }

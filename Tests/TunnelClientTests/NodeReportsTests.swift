@@ -6,8 +6,9 @@ import TunnelWire
 @testable import TunnelClient
 
 @Suite struct NodeReportsTests {
-    private static let (first, second, host): (NodeAddress, NodeAddress, NodeAddress) = (0xC613_0001, 0xC613_0002, 0x0A00_0001)
-    private let current = NodeAssignment(.worker(hostPorts: [:]), address: Self.first.ip, ranges: [], hosts: [Self.host.ip])
+    private static let (first, second, node): (NodeAddress, NodeAddress, NodeAddress) = (0xC613_0001, 0xC613_0002, 0x0A00_0001)
+    private let current = NodeAssignment(
+        .worker(portsByNode: [:]), address: Self.first.ip, ranges: [], nonWorkers: [Self.node.ip])
 
     @Test func theAddressChangesOnlyWhenNoServerConfirmsIt() {
         let (old, new) = (NodeNetworkInfo(address: Self.first), NodeNetworkInfo(address: Self.second))
@@ -16,20 +17,22 @@ import TunnelWire
         #expect(NodeReports.merge([NodeNetworkInfo(problem: "off")], into: self.current) == nil)
     }
 
-    @Test(arguments: [false, true]) func hostsAreForgottenOnlyWhenAServerKnowsTheNodes(isComplete: Bool) {
-        let info = NodeNetworkInfo(address: Self.first, isComplete: isComplete, hosts: [0x0A00_0002])
+    @Test(arguments: [false, true]) func nonWorkersAreForgottenOnlyWhenAServerKnowsTheNodes(isComplete: Bool) {
+        let info = NodeNetworkInfo(address: Self.first, isComplete: isComplete, nonWorkers: [0x0A00_0002])
         #expect(
-            NodeReports.merge([info], into: self.current)?.hosts.map(\.node) == (isComplete ? [] : [Self.host]) + [0x0A00_0002])
+            NodeReports.merge([info], into: self.current)?.nonWorkers.map(\.node) == (isComplete ? [] : [Self.node]) + [
+                0x0A00_0002
+            ])
     }
 
     @Test func eachServersPortsApplyToItsOwnMachineAndToOrdinaryNodes() {
-        let hosts = [Self.host, 0x0A00_0002, 0x0A00_0003]
+        let nonWorkers = [Self.node, 0x0A00_0002, 0x0A00_0003]
         func ports(second: NodeNetworkInfo.Details?) -> [[String]] {
-            let infos = zip(hosts, [.init(ownPorts: [22...22]), second]).map {
-                NodeNetworkInfo(address: Self.first, hosts: hosts, own: [$0], details: $1)
+            let infos = zip(nonWorkers, [.init(ownPorts: [22...22]), second]).map {
+                NodeNetworkInfo(address: Self.first, nonWorkers: nonWorkers, own: [$0], details: $1)
             }
             let merged = NodeReports.merge(infos, into: nil)
-            return hosts.map { merged?.hostPorts[$0.ip]?.map(\.description).sorted() ?? [] }
+            return nonWorkers.map { merged?.portsByNode[$0.ip]?.map(\.description).sorted() ?? [] }
         }
         #expect(ports(second: .init()) == [["22"], [], ["22"]])
         #expect(ports(second: nil)[1] == ["1-65535"], "version 0.3.0 may admit any port")
@@ -37,29 +40,31 @@ import TunnelWire
 
     @Test func aControllersPortsStayUntilItsOwnServerSaysOtherwise() {
         func info(own: NodeAddress, ports: [ClosedRange<UInt16>]) -> NodeNetworkInfo {
-            NodeNetworkInfo(address: Self.first, hosts: [Self.host, 0x0A00_0002], own: [own], details: .init(ownPorts: ports))
+            NodeNetworkInfo(
+                address: Self.first, nonWorkers: [Self.node, 0x0A00_0002], own: [own], details: .init(ownPorts: ports))
         }
-        let linked = NodeReports.merge([info(own: Self.host, ports: [5_000...5_000])], into: nil)
+        let linked = NodeReports.merge([info(own: Self.node, ports: [5_000...5_000])], into: nil)
         let elsewhere = NodeReports.merge([info(own: 0x0A00_0002, ports: [])], into: linked)
-        #expect(elsewhere?.hostPorts.mapValues { $0.map(\.description) } == [Self.host.ip: ["5000"]])
-        #expect(NodeReports.merge([info(own: Self.host, ports: [])], into: elsewhere)?.hostPorts == [:])
+        #expect(elsewhere?.portsByNode.mapValues { $0.map(\.description) } == [Self.node.ip: ["5000"]])
+        #expect(NodeReports.merge([info(own: Self.node, ports: [])], into: elsewhere)?.portsByNode == [:])
     }
 
     @Test func announcedAddressesStayUntilAServerKnowsTheNodes() {
-        let details = NodeNetworkInfo.Details(announced: [0xCB00_710B: Self.host, Self.host: Self.second, 0x7F00_0001: Self.host])
-        let complete = NodeNetworkInfo(address: Self.first, isComplete: true, hosts: [Self.host], details: details)
+        let details = NodeNetworkInfo.Details(announced: [0xCB00_710B: Self.node, Self.node: Self.second, 0x7F00_0001: Self.node])
+        let complete = NodeNetworkInfo(address: Self.first, isComplete: true, nonWorkers: [Self.node], details: details)
         let merged = NodeReports.merge([complete], into: nil)
-        #expect(merged?.announced == [IPAddress(ipv4: 0xCB00_710B): Self.host.ip])
+        #expect(merged?.announced == [IPAddress(ipv4: 0xCB00_710B): Self.node.ip])
         #expect(NodeReports.merge([NodeNetworkInfo(address: Self.first)], into: merged)?.announced == merged?.announced)
     }
 
     @Test func aServerCannotTakeTheDefaultRouteOrLoopback() {
         let ranges: [(NodeAddress, UInt8)] = [(0, 0), (0x8000_0000, 1), (0x7F00_0000, 8), (Self.first, 16), (Self.second, 200)]
         let info = NodeNetworkInfo(
-            address: Self.first, isComplete: true, ranges: ranges.map { .init(network: $0, length: $1) }, hosts: [0x7F00_0001, 0])
+            address: Self.first, isComplete: true, ranges: ranges.map { .init(network: $0, length: $1) },
+            nonWorkers: [0x7F00_0001, 0])
         let merged = NodeReports.merge([info], into: nil)
         #expect(merged?.ranges.map(\.description) == ["198.19.0.0/16"])
-        #expect(merged?.hosts == [])
+        #expect(merged?.nonWorkers == [])
         #expect(NodeReports.merge([NodeNetworkInfo(address: 0x7F00_0001)], into: nil) == nil)
     }
 }

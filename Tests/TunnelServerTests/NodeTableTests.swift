@@ -60,11 +60,11 @@ import TunnelWire
         #expect(try self.fromWorker(to: "10.0.0.5") == .worker("n2", mayRelay: true, orDevice: false))
     }
 
-    @Test mutating func aRevokedWorkersNodeIsAHostOnlyOnceItJoinsAsOne() throws {
+    @Test mutating func aRevokedWorkersNodeIsANonWorkerOnlyOnceItJoinsAsOne() throws {
         let node = try Self.node("gone", "10.0.0.7")
-        #expect(!self.input.isHost(node))
+        #expect(!self.input.isNonWorker(node))
         self.input.ordinary = ["gone": try Self.address("10.0.0.7")]
-        #expect(self.input.isHost(node))
+        #expect(self.input.isNonWorker(node))
     }
 
     @Test mutating func ipv6FollowsTheSameTable() throws {
@@ -190,7 +190,7 @@ import TunnelWire
         }
         let table = NodeTable(self.input)
         let controllers = try ["10.0.0.1", "10.0.0.2", "10.0.0.3", "198.19.9.1", "198.19.9.2"].map(Self.address)
-        #expect(Set(table.info.hosts.map(\.ip)).isSuperset(of: controllers))
+        #expect(Set(table.info.nonWorkers.map(\.ip)).isSuperset(of: controllers))
         #expect(table.untold.ipv4 == 105)
     }
 

@@ -42,7 +42,7 @@ import TunnelWire
                 0xB3, "03 0002 00000003 02 0001 00 00 0000 01 00000003 00 01 11 01 " + ipv6Bytes
             ),
             (
-                .nodeNetwork(NodeNetworkInfo(details: .init(ipv6Hosts: [4: ipv6]))), 0xB1,
+                .nodeNetwork(NodeNetworkInfo(details: .init(ipv6InternalIPs: [4: ipv6]))), 0xB1,
                 "00000000 02 00 0000 0000 0000 0000 0000 0000 08 0001 00000004 " + ipv6Bytes
             ),
             (
@@ -67,7 +67,8 @@ import TunnelWire
             (
                 .nodeNetwork(
                     NodeNetworkInfo(
-                        address: 1, problem: "a", isComplete: true, ranges: [.init(network: 2, length: 3)], hosts: [4], own: [5])),
+                        address: 1, problem: "a", isComplete: true, ranges: [.init(network: 2, length: 3)], nonWorkers: [4],
+                        own: [5])),
                 0xB1, "00000001 01 0161 0001 00000002 03 0001 00000004 0001 00000005"
             ),
             (.paths(PathReport(locator: nil)), 0xB2, "00 0000"),

@@ -22,11 +22,11 @@ extension RouteRow {
         case servers
         /// This worker accepts links at the address.
         case listener
-        /// This controller forwards to a host of `lan_hosts`.
+        /// This controller forwards to a LAN host.
         case lan
-        /// This worker reaches a host of `lan_hosts` by itself, or has another machine at that address.
+        /// This worker reaches a LAN host by itself, or has another machine at that address.
         case ownRoute
-        /// This worker reaches a host of `lan_hosts` through the controller.
+        /// This worker reaches a LAN host through the controller.
         case gateway(String)
         case client(String)
         case server(String)

@@ -219,7 +219,7 @@ package struct ServerRecord: Equatable, Sendable {
     /// Program and version, for display.
     package var software: String
     /// Nil unless it carries the node network's packets. Then its Node's InternalIP, or 0 if it is on no Node.
-    package var nodeHost: NodeAddress?
+    package var internalIP: NodeAddress?
     /// Whether its own machine is reached by IPv6.
     package var carriesIPv6: Bool = false
 
@@ -233,9 +233,10 @@ package struct ServerRecord: Equatable, Sendable {
         let addresses = self.clientAddresses.prefix(Limits.peerAddresses)
         buffer.writeInteger(UInt8(addresses.count))
         for address in addresses { address.write(into: &buffer) }
-        buffer.writeInteger(UInt8((self.isDraining ? 1 : 0) | (self.carriesIPv6 ? 0x40 : 0) | (self.nodeHost == nil ? 0 : 0x80)))
+        buffer.writeInteger(
+            UInt8((self.isDraining ? 1 : 0) | (self.carriesIPv6 ? 0x40 : 0) | (self.internalIP == nil ? 0 : 0x80)))
         buffer.writeWireText(self.software)
-        if let nodeHost { buffer.writeWire(nodeHost) }
+        if let internalIP { buffer.writeWire(internalIP) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -246,7 +247,7 @@ package struct ServerRecord: Equatable, Sendable {
         let flags = try buffer.readWire(UInt8.self, "server flags")
         self.isDraining = flags & 1 != 0
         self.software = try buffer.readWireText("software")
-        self.nodeHost = flags & 0x80 == 0 ? nil : try buffer.readNodeAddress("InternalIP")
+        self.internalIP = flags & 0x80 == 0 ? nil : try buffer.readNodeAddress("InternalIP")
         self.carriesIPv6 = flags & 0x40 != 0
     }
 }

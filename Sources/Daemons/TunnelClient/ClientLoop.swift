@@ -54,7 +54,7 @@ package final class ClientLoop: ServerLinksDelegate {
             }
             // A controller's address leads to its own apiserver while that is healthy.
             let open = Open(destination: .service(ServiceSettings.apiserverName), source: source)
-            forwards.accepted(socket, open, preferring: links.path(toHost: socket.localAddress))
+            forwards.accepted(socket, open, preferring: links.path(toController: socket.localAddress))
         }
         self.destinations = LocalDestinations(settings: settings)
         self.links.delegate = self

@@ -1,6 +1,6 @@
 import Support
 
-/// Chooses the controller through which a worker reaches the hosts of `lan_hosts`. Sans-IO.
+/// Chooses the controller through which a worker reaches the LAN hosts. Sans-IO.
 ///
 /// That controller masquerades, so a change ends every open connection. A worker therefore keeps its gateway through a pause or an
 /// upgrade, and does not go back to one that has returned.

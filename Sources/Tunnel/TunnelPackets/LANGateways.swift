@@ -1,11 +1,11 @@
 import Support
 import TunnelWire
 
-/// A worker's way to the hosts of `lan_hosts`. Bound to the event loop.
+/// A worker's way to the LAN hosts. Bound to the event loop.
 package final class LANGateways {
-    /// The hosts' address ranges, excluding the Nodes.
+    /// The LAN hosts' address ranges, excluding the Nodes.
     package var ranges: [NodeNetworkInfo.Range] = []
-    /// The sessions whose servers forward to the hosts.
+    /// The sessions whose servers forward to the LAN hosts.
     package var links: [(server: String, link: any PacketLink)] = []
     package var choice = GatewayChoice()
     package var onChange: ((_ server: String) -> Void)?

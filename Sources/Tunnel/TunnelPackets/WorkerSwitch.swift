@@ -39,7 +39,7 @@ package final class WorkerSwitch {
     /// Nil unless the cluster is dual stack.
     package var ipv6Address: IPv6Address?
     /// By its IPv6 InternalIP, each Node that is no worker.
-    package var ipv6Hosts: [IPv6Address: NodeAddress] = [:]
+    package var ipv6InternalIPs: [IPv6Address: NodeAddress] = [:]
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
     package var carriers: [(link: any PacketLink, own: [NodeAddress])] = []
     /// The keys are the other workers' addresses.
@@ -78,7 +78,7 @@ package final class WorkerSwitch {
                 self.gateways.link(for: first).send(run, isLast: isLast)
                 return
             }
-            guard let node = first.destination.node(among: self.ipv6Hosts) else {
+            guard let node = first.destination.node(among: self.ipv6InternalIPs) else {
                 return PacketMetrics.shared.dropped(.noRoute, run.count)
             }
             let (choice, hasFailedOver): (LinkChoice, Bool) = self.choice(for: first, to: node)
@@ -92,13 +92,13 @@ package final class WorkerSwitch {
 
     /// The link that the packet would take now.
     package func link(for packet: Packet) -> (any PacketLink)? {
-        packet.destination.node(among: self.ipv6Hosts).flatMap { self.choice(for: packet, to: $0).choice.link }
+        packet.destination.node(among: self.ipv6InternalIPs).flatMap { self.choice(for: packet, to: $0).choice.link }
     }
 
     /// The link with a server that the packet would take without a direct link.
     package func carrier(for packet: Packet) -> (any PacketLink)? {
         var choice = LinkChoice(for: packet)
-        let node: NodeAddress = packet.destination.node(among: self.ipv6Hosts) ?? 0
+        let node: NodeAddress = packet.destination.node(among: self.ipv6InternalIPs) ?? 0
         for (link, _) in self.carriers where !self.deadEnds.includes(link, for: node, now: choice.now) {
             choice.offer(link, isDirect: false)
         }
@@ -132,7 +132,7 @@ package final class WorkerSwitch {
         onSignal: ((PairSignal) -> Void)? = nil
     ) {
         packets.forEachRun { first, run, _ in
-            let sender: NodeAddress? = first.source.node(among: self.ipv6Hosts)
+            let sender: NodeAddress? = first.source.node(among: self.ipv6InternalIPs)
             // The machine forwards packets, so any other destination would open its own network to the sender.
             guard self.isOwn(first.destination), worker == nil || sender == worker else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
@@ -154,7 +154,7 @@ package final class WorkerSwitch {
 
     private func deliver(_ run: ArraySlice<Packet>, from sender: NodeAddress?, isRelayed: Bool) {
         guard !run.isEmpty else { return }
-        // A host beside the controllers is no candidate for a direct link.
+        // A machine beside the controllers is no candidate for a direct link.
         if let sender, !self.gateways.ranges.contain(.ipv4(sender)) {
             self.count(run, for: sender) { traffic, bytes in
                 traffic.receivedBytes += bytes

@@ -41,8 +41,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let podPorts: [ClosedRange<UInt16>]
         /// The part of the ranges that has workers.
         package let usedRanges: [Range]
-        /// The IPv6 InternalIPs of `hosts`.
-        package let ipv6Hosts: [NodeAddress: IPv6Address]
+        /// The IPv6 InternalIPs of `nonWorkers`.
+        package let ipv6InternalIPs: [NodeAddress: IPv6Address]
         /// The server's machine forwards to these. They need version 0.6.0.
         package let lanHosts: [ForwardedRange]
         /// The server's machine has no private route to some of those. This and the rest are new in version 0.7.0.
@@ -53,14 +53,14 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         private static let portLimit: Int = 256
         private static let podRangeLimit: Int = 16
         private static let usedRangeLimit: Int = 64
-        package static let ipv6HostLimit: Int = 1_000
+        package static let ipv6InternalIPLimit: Int = 1_000
         private static let lanHostLimit: Int = 32
 
         package init(
             clusterPorts: [ClosedRange<UInt16>] = [], ownPorts: [ClosedRange<UInt16>] = [], podRanges: [Range] = [],
             isDualStack: Bool = false, opensPodPorts: Bool = false, podPorts: [ClosedRange<UInt16>] = [],
             usedRanges: [Range] = [],
-            ipv6Hosts: [NodeAddress: IPv6Address] = [:], lanHosts: [ForwardedRange] = [], missesLANHosts: Bool = false,
+            ipv6InternalIPs: [NodeAddress: IPv6Address] = [:], lanHosts: [ForwardedRange] = [], missesLANHosts: Bool = false,
             announced: [NodeAddress: NodeAddress] = [:]
         ) {
             self.missesLANHosts = missesLANHosts
@@ -75,40 +75,41 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             self.podPorts = Array(podPorts.prefix(Self.portLimit))
             // Without any, a client routes the whole ranges.
             self.usedRanges = usedRanges.count <= Self.usedRangeLimit ? usedRanges : []
-            self.ipv6Hosts = Dictionary(ipv6Hosts.sorted { $0.key < $1.key }.prefix(Self.ipv6HostLimit).map { ($0, $1) }) { $1 }
+            let fitting = ipv6InternalIPs.sorted { $0.key < $1.key }.prefix(Self.ipv6InternalIPLimit)
+            self.ipv6InternalIPs = Dictionary(fitting.map { ($0, $1) }) { $1 }
         }
     }
 
     package static let frameType = FrameType.nodeNetwork
     /// Together they fit into a frame.
     private static let rangeLimit = 4_000
-    package static let hostLimit = 5_000
+    package static let nonWorkerLimit = 5_000
     private static let ownLimit = 16
 
     /// The client's address; nil if this server carries no packets for it.
     package var address: NodeAddress?
     /// Why it has none.
     package var problem: String
-    /// Whether the server has loaded the Nodes. If not, `hosts` has only servers.
+    /// Whether the server has loaded the Nodes. If not, `nonWorkers` has only servers.
     package var isComplete: Bool
     /// Where the other workers' addresses are.
     package private(set) var ranges: [Range]
-    /// The addresses of the servers, and the InternalIPs of the untunnelled Nodes.
-    package private(set) var hosts: [NodeAddress]
-    /// The addresses in `hosts` that belong to this server's machine.
+    /// The addresses of the servers, and the InternalIPs of the non-worker Nodes.
+    package private(set) var nonWorkers: [NodeAddress]
+    /// The addresses in `nonWorkers` that belong to this server's machine.
     package private(set) var own: [NodeAddress]
     package var details: Details?
 
     package init(
         address: NodeAddress? = nil, problem: String = "", isComplete: Bool = false, ranges: [Range] = [],
-        hosts: [NodeAddress] = [], own: [NodeAddress] = [], details: Details? = nil
+        nonWorkers: [NodeAddress] = [], own: [NodeAddress] = [], details: Details? = nil
     ) {
         self.details = details
         self.address = address
         self.problem = WireText.clean(problem)
         self.isComplete = isComplete
         self.ranges = Array(ranges.prefix(Self.rangeLimit))
-        self.hosts = Array(hosts.prefix(Self.hostLimit))
+        self.nonWorkers = Array(nonWorkers.prefix(Self.nonWorkerLimit))
         self.own = Array(own.prefix(Self.ownLimit))
     }
 
@@ -117,7 +118,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             self.address?.number ?? 0, UInt8(self.isComplete ? 1 : 0) | UInt8(self.details == nil ? 0 : 2))
         buffer.writeWireText(self.problem)
         buffer.writeRanges(self.ranges)
-        for addresses in [self.hosts, self.own] {
+        for addresses in [self.nonWorkers, self.own] {
             buffer.writeInteger(UInt16(addresses.count))
             for address in addresses { buffer.writeWire(address) }
         }
@@ -130,14 +131,14 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         let announced = details.announced.sorted { $0.key < $1.key }.prefix((Self.rangeLimit - self.ranges.count) * 5 / 8)
         buffer.writeInteger(
             UInt8(
-                flags: details.isDualStack, details.opensPodPorts, hasLists, !details.ipv6Hosts.isEmpty,
+                flags: details.isDualStack, details.opensPodPorts, hasLists, !details.ipv6InternalIPs.isEmpty,
                 !details.lanHosts.isEmpty,
                 !announced.isEmpty, details.missesLANHosts))
         if hasLists {
             buffer.writePorts(details.podPorts)
             buffer.writeRanges(details.usedRanges)
         }
-        if !details.ipv6Hosts.isEmpty { buffer.writeIPv6Hosts(details.ipv6Hosts) }
+        if !details.ipv6InternalIPs.isEmpty { buffer.writeIPv6InternalIPs(details.ipv6InternalIPs) }
         if !details.lanHosts.isEmpty {
             buffer.writeRanges(details.lanHosts.map(\.range))
             for host in details.lanHosts { buffer.writePorts(host.ports) }
@@ -160,7 +161,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             }
         }
         self.init(
-            address: address == 0 ? nil : address, problem: problem, isComplete: flags & 1 != 0, ranges: ranges, hosts: lists[0],
+            address: address == 0 ? nil : address, problem: problem, isComplete: flags & 1 != 0, ranges: ranges,
+            nonWorkers: lists[0],
             own: lists[1])
         guard flags & 2 != 0 else { return }
         let clusterPorts = try buffer.readPorts()
@@ -170,7 +172,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         self.details = Details(
             clusterPorts: clusterPorts, ownPorts: ownPorts, podRanges: podRanges, isDualStack: bits & 1 != 0,
             opensPodPorts: bits & 2 != 0, podPorts: bits & 4 != 0 ? try buffer.readPorts() : [],
-            usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [], ipv6Hosts: bits & 8 != 0 ? try buffer.readIPv6Hosts() : [:],
+            usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [],
+            ipv6InternalIPs: bits & 8 != 0 ? try buffer.readIPv6InternalIPs() : [:],
             lanHosts: bits & 16 != 0 ? try buffer.readLANHosts() : [], missesLANHosts: bits & 64 != 0,
             announced: bits & 32 != 0 ? try buffer.readAnnounced() : [:])
     }
@@ -191,21 +194,21 @@ extension ByteBuffer {
         return ranges
     }
 
-    fileprivate mutating func writeIPv6Hosts(_ hosts: [NodeAddress: IPv6Address]) {
-        self.writeInteger(UInt16(hosts.count))
-        for (host, address) in hosts.sorted(by: { $0.key < $1.key }) {
-            self.writeWire(host)
+    fileprivate mutating func writeIPv6InternalIPs(_ addresses: [NodeAddress: IPv6Address]) {
+        self.writeInteger(UInt16(addresses.count))
+        for (node, address) in addresses.sorted(by: { $0.key < $1.key }) {
+            self.writeWire(node)
             self.writeWire(address)
         }
     }
 
-    fileprivate mutating func readIPv6Hosts() throws(WireError) -> [NodeAddress: IPv6Address] {
-        var hosts: [NodeAddress: IPv6Address] = [:]
+    fileprivate mutating func readIPv6InternalIPs() throws(WireError) -> [NodeAddress: IPv6Address] {
+        var addresses: [NodeAddress: IPv6Address] = [:]
         for _ in 0..<(try self.readWire(UInt16.self, "host count")) {
-            let host: NodeAddress = try self.readNodeAddress("host")
-            hosts[host] = try self.readIPv6Address("host")
+            let node: NodeAddress = try self.readNodeAddress("host")
+            addresses[node] = try self.readIPv6Address("host")
         }
-        return hosts
+        return addresses
     }
 
     fileprivate mutating func readLANHosts() throws(WireError) -> [NodeNetworkInfo.ForwardedRange] {

@@ -71,7 +71,7 @@ package struct EgressSettings: Sendable, Equatable {
     }
 
     package var listeners = Listeners()
-    /// Ranges that the server dials itself, besides the addresses of untunnelled Nodes.
+    /// Ranges that the server dials itself, besides the addresses of non-worker Nodes.
     package var direct: [CIDR] = []
 }
 

@@ -47,9 +47,9 @@ extension ServerLinks {
     }
 
     /// The session with the server whose machine has this address in the node network.
-    func path(toHost address: SocketAddress?) -> PathID? {
-        guard self.packets != nil, let host = address?.ipAddress.flatMap({ IPAddress($0) })?.node else { return nil }
-        return self.connections.first { $0.nodeNetwork?.own.contains(host) ?? false }?.path
+    func path(toController address: SocketAddress?) -> PathID? {
+        guard self.packets != nil, let node = address?.ipAddress.flatMap({ IPAddress($0) })?.node else { return nil }
+        return self.connections.first { $0.nodeNetwork?.own.contains(node) ?? false }?.path
     }
 
     func path(toServer name: String) -> PathID? { self.table.values.first { $0.peer?.name == name }?.path }

@@ -50,7 +50,7 @@ final class PathPinger {
                 self.send(to: target, from: .ipv4(self.workerSwitch.address ?? 0), to: .ipv4(target.address))
             ]
             let other: IPv6Address? =
-                self.workerSwitch.ipv6Hosts.first { $0.value == target.address }?.key
+                self.workerSwitch.ipv6InternalIPs.first { $0.value == target.address }?.key
                 ?? (target.isWorker ? target.address.uniqueLocal : nil)
             if let own = self.workerSwitch.ipv6Address, let other {
                 probes.append(self.send(to: target, from: .ipv6(own), to: .ipv6(other)))
@@ -88,9 +88,9 @@ final class PathPinger {
 
     /// Nil unless it is routed into the node network.
     private func nodeAddress(of address: IPAddress) -> NodeAddress? {
-        if let ipv6 = IPv6Address(address) { return self.workerSwitch.ipv6Hosts[ipv6] ?? ipv6.worker }
+        if let ipv6 = IPv6Address(address) { return self.workerSwitch.ipv6InternalIPs[ipv6] ?? ipv6.worker }
         guard let assignment = self.direct.packets.device.assignment,
-            assignment.hosts.contains(address) || assignment.ranges.contains(where: { $0.contains(address) })
+            assignment.nonWorkers.contains(address) || assignment.ranges.contains(where: { $0.contains(address) })
         else { return nil }
         return address.node
     }

@@ -27,15 +27,15 @@ final class ClientPackets {
     }
 
     private func adopt(_ assignment: NodeAssignment) {
-        let nodes: [CIDR] = assignment.ranges + assignment.hosts.map { CIDR($0) }
+        let nodes: [CIDR] = assignment.ranges + assignment.nonWorkers.map { CIDR($0) }
         let lanRanges: [CIDR] = assignment.lanHosts.flatMap { $0.range.subtracting(nodes) }
         self.workerSwitch.gateways.ranges = lanRanges.compactMap { range in
             range.network.node.map { NodeNetworkInfo.Range(network: $0, length: UInt8(range.length)) }
         }
         self.workerSwitch.address = assignment.address.node
         self.workerSwitch.ipv6Address = assignment.ipv6.flatMap { IPv6Address($0.address) }
-        self.workerSwitch.ipv6Hosts = assignment.ipv6Hosts.reduce(into: [:]) { hosts, entry in
-            if let address = IPv6Address(entry.value) { hosts[address] = entry.key.node }
+        self.workerSwitch.ipv6InternalIPs = assignment.ipv6InternalIPs.reduce(into: [:]) { table, entry in
+            if let address = IPv6Address(entry.value) { table[address] = entry.key.node }
         }
     }
 

@@ -17,15 +17,15 @@ enum NodeReports {
         guard let address = offered.first(where: { $0 == current?.address.node }) ?? offered.first else { return nil }
         let agreeing = infos.filter { $0.address == address }
         // A server whose apiserver is down knows only the other servers.
-        let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.hosts.compactMap(\.node) ?? []
-        let hosts = Set(agreeing.flatMap(\.hosts) + remembered).sorted().map(\.ip).filter(\.isRoutable)
+        let remembered = agreeing.contains(where: \.isComplete) ? [] : current?.nonWorkers.compactMap(\.node) ?? []
+        let nonWorkers = Set(agreeing.flatMap(\.nonWorkers) + remembered).sorted().map(\.ip).filter(\.isRoutable)
         let ranges: [CIDR] = Self.ranges(agreeing.flatMap(\.ranges))
         let linked: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
         let kind: NodeAssignment.Kind =
-            hosts.contains(address.ip)
-            ? .ordinaryNode(fallbacks: linked.filter { host in !ranges.contains { $0.contains(host) } })
-            : .worker(hostPorts: Self.ports(of: hosts, agreeing, earlier: current))
-        var assignment = NodeAssignment(kind, address: address.ip, ranges: ranges, hosts: hosts)
+            nonWorkers.contains(address.ip)
+            ? .ordinaryNode(fallbacks: linked.filter { node in !ranges.contains { $0.contains(node) } })
+            : .worker(portsByNode: Self.ports(of: nonWorkers, agreeing, earlier: current))
+        var assignment = NodeAssignment(kind, address: address.ip, ranges: ranges, nonWorkers: nonWorkers)
         let details = agreeing.compactMap(\.details)
         // While a change of the settings spreads, the servers differ.
         assignment.clusterPorts = Set(details.flatMap(\.clusterPorts)).map { PortRange($0) }.sorted {
@@ -41,14 +41,15 @@ enum NodeReports {
         assignment.lanHosts = Array(
             details.flatMap(\.lanHosts).compactMap(Self.lanHost).withoutDuplicates().prefix(LANHost.limit))
         let controllers = Set(linked + (current?.controllers ?? []))
-        assignment.controllers = hosts.filter(controllers.contains)
+        assignment.controllers = nonWorkers.filter(controllers.contains)
         assignment.announced = Self.announced(by: agreeing, assignment) ?? current?.announced ?? [:]
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         let wasDualStack: Bool = current?.isDualStack ?? false
         assignment.isDualStack = details.contains(where: \.isDualStack) || (!knowsPods && wasDualStack)
-        if !knowsPods { assignment.ipv6Hosts = current?.ipv6Hosts ?? [:] }
-        for (host, address) in details.reversed().flatMap(\.ipv6Hosts) where address.worker == nil && address.ip.isRoutable {
-            assignment.ipv6Hosts[host.ip] = address.ip
+        if !knowsPods { assignment.ipv6InternalIPs = current?.ipv6InternalIPs ?? [:] }
+        for (node, address) in details.reversed().flatMap(\.ipv6InternalIPs) where address.worker == nil && address.ip.isRoutable
+        {
+            assignment.ipv6InternalIPs[node.ip] = address.ip
         }
         return assignment
     }
@@ -57,9 +58,10 @@ enum NodeReports {
     private static func announced(by infos: [NodeNetworkInfo], _ assignment: NodeAssignment) -> [IPAddress: IPAddress]? {
         let complete: [NodeNetworkInfo.Details] = infos.filter(\.isComplete).compactMap(\.details)
         guard !complete.isEmpty else { return nil }
-        let hosts = Set(assignment.hosts)
+        let nonWorkers = Set(assignment.nonWorkers)
         let pairs: [(IPAddress, IPAddress)] = complete.flatMap(\.announced).map { ($0.ip, $1.ip) }
-        return Dictionary(pairs.filter { address, _ in address.isRoutable && !hosts.contains(address) }) { first, _ in first }
+        return Dictionary(pairs.filter { address, _ in address.isRoutable && !nonWorkers.contains(address) }) { first, _ in first
+        }
     }
 
     private static func lanHost(_ entry: NodeNetworkInfo.ForwardedRange) -> LANHost? {
@@ -73,18 +75,18 @@ enum NodeReports {
             .map { CIDR(around: $0.network.ip, length: Int($0.length)) }.filter(\.network.isRoutable)
     }
 
-    /// A server's filter applies to its own machine, and to the other hosts when it forwards to them. A controller's ports stay
+    /// A server's filter applies to its own machine, and to the other Nodes when it forwards to them. A controller's ports stay
     /// listed until its own server says otherwise, or they would be reached unencrypted while that one is down.
     private static func ports(
-        of hosts: [IPAddress], _ infos: [NodeNetworkInfo], earlier: NodeAssignment?
+        of nonWorkers: [IPAddress], _ infos: [NodeNetworkInfo], earlier: NodeAssignment?
     ) -> [IPAddress: Set<PortRange>] {
         func ports(of info: NodeNetworkInfo) -> [PortRange] {
             // Version 0.3.0 does not say what it admits.
             (info.details?.ownPorts ?? [1...65_535]).map { PortRange($0) }
         }
         let forwarded = Set(infos.flatMap(ports))
-        var result = Dictionary(uniqueKeysWithValues: hosts.map { ($0, forwarded) })
-        for controller in earlier?.controllers ?? [] { result[controller]?.formUnion(earlier?.hostPorts[controller] ?? []) }
+        var result = Dictionary(uniqueKeysWithValues: nonWorkers.map { ($0, forwarded) })
+        for controller in earlier?.controllers ?? [] { result[controller]?.formUnion(earlier?.portsByNode[controller] ?? []) }
         for info in infos {
             let own = Set(ports(of: info) + (info.details?.podPorts ?? []).map { PortRange($0) })
             for address in info.own { result[address.ip] = own }

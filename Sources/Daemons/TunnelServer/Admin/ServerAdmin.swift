@@ -198,7 +198,7 @@ struct ServerAdmin: AdminSource {
             try self.shared.directory.expectSession(with: found.name, enrolledIn: self.shared.enrolment)
             return try await self.server.pinger.ping(found.name)
         case .server: return [try await self.server.pinger.ping(server: found.name)]
-        case .host:
+        case .nodeWithoutDaemon:
             let address: String = found.address?.description ?? found.name
             var probe = PingProbe(
                 path: [self.shared.name, found.name], rttSeconds: nil, reason: "reached without the tunnel; run ping \(address)")

@@ -311,9 +311,9 @@ extension SharedState {
     func clientAddresses(for place: WorkerPlace) -> [PeerAddress] {
         guard place.nodeIP != nil, let table = self.routing.nodes?.current else { return self.clientAddresses }
         let others: [NodeAddress] = table.owners.compactMap { if case .server(_, true) = $0.value { $0.key } else { nil } }
-        let hosts: [IPAddress] = [table.assignment?.controller?.internalIP].compactMap(\.self) + others.sorted().map(\.ip)
+        let internalIPs: [IPAddress] = [table.assignment?.controller?.internalIP].compactMap(\.self) + others.sorted().map(\.ip)
         let port: Int = self.settings.current.address.port
-        return (hosts.compactMap { HostPort(host: .address($0), port: port)?.peerAddress } + self.clientAddresses).distinct
+        return (internalIPs.compactMap { HostPort(host: .address($0), port: port)?.peerAddress } + self.clientAddresses).distinct
     }
 
     /// Where servers dial each other, this one first.

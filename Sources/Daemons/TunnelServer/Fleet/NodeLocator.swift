@@ -8,8 +8,7 @@ struct NodeLocator {
     enum Kind {
         case worker
         case server
-        /// A Node without a daemon.
-        case host
+        case nodeWithoutDaemon
     }
 
     struct Machine {
@@ -44,13 +43,13 @@ struct NodeLocator {
             return peer.flatMap { self.daemon(named: $0.member.name, in: table) }
         }
         return self.daemon(named: node.name, in: table) ?? node.internalIPv4.flatMap { self.daemon(at: $0, in: table) }
-            ?? Machine(name: node.name, kind: .host, address: node.internalIPv4 ?? node.internalIPv6)
+            ?? Machine(name: node.name, kind: .nodeWithoutDaemon, address: node.internalIPv4 ?? node.internalIPv6)
     }
 
     /// - Parameter known: the names of all controllers and workers.
     func nodesWithoutDaemon(besides known: Set<String>) -> [Machine] {
         let names: [String] = self.routing.watcher?.withView { $0.nodes.objects.values.map(\.name) } ?? []
-        return names.filter { !known.contains($0) }.compactMap(self.locate).filter { $0.kind == .host }
+        return names.filter { !known.contains($0) }.compactMap(self.locate).filter { $0.kind == .nodeWithoutDaemon }
     }
 
     /// A server that is down is no longer in the table under its InternalIP, but its Node usually has its name.

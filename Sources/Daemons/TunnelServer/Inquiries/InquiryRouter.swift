@@ -31,7 +31,7 @@ final class InquiryRouter: Sendable {
         let named = InquiryRequest(
             machine: machine.name, role: machine.kind == .server ? .controller : .worker, inquiry: request.inquiry)
         switch machine.kind {
-        case .host: return InquiryAnswer(refusal: "it runs no gotunnel")
+        case .nodeWithoutDaemon: return InquiryAnswer(refusal: "it runs no gotunnel")
         case .server where machine.name == self.shared.name:
             return await self.desk.answer(request.inquiry, from: self.shared.name)
         case .server: return await self.pass(named, to: machine.name)

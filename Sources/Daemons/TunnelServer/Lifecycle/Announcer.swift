@@ -16,7 +16,7 @@ final class Announcer: Sendable {
     // Each lock is held from reading a state until it is queued, so that an older state cannot overtake a newer one.
     private let publishedServices = Mutex<Set<String>>([])
     private let announcing = Mutex(())
-    private let nodeNetwork = Mutex<(host: NodeAddress?, carriesIPv6: Bool)>((nil, false))
+    private let nodeNetwork = Mutex<(internalIP: NodeAddress?, carriesIPv6: Bool)>((nil, false))
     private let nextAddresses = Mutex<[PeerAddress]>([])
 
     init(
@@ -36,17 +36,17 @@ final class Announcer: Sendable {
     func publishServer() {
         self.nodeNetwork.withLock { nodeNetwork in
             var record = self.settings.current.record(isDraining: self.admission.isDraining)
-            record.nodeHost = nodeNetwork.host
+            record.internalIP = nodeNetwork.internalIP
             record.carriesIPv6 = nodeNetwork.carriesIPv6
             self.directory.publish(server: record)
         }
     }
 
-    /// See `ServerRecord.nodeHost`.
-    func publish(nodeHost: NodeAddress?, carriesIPv6: Bool) {
+    /// See `ServerRecord.internalIP`.
+    func publish(internalIP: NodeAddress?, carriesIPv6: Bool) {
         let hasChanged: Bool = self.nodeNetwork.withLock { published in
-            guard published.host != nodeHost || published.carriesIPv6 != carriesIPv6 else { return false }
-            published.host = nodeHost
+            guard published.internalIP != internalIP || published.carriesIPv6 != carriesIPv6 else { return false }
+            published.internalIP = internalIP
             published.carriesIPv6 = carriesIPv6
             return true
         }
@@ -94,7 +94,7 @@ final class Announcer: Sendable {
             // Only a voter with a leader knows that its voter set is current.
             let isComplete = settings.cluster != nil && leadership?.leader != nil && leadership?.role != .learner
             let onLAN: [ServerName: PeerAddress] = settings.addressesOnLAN(
-                own: self.nodeNetwork.withLock { $0.host }, others: self.directory.otherServers)
+                own: self.nodeNetwork.withLock { $0.internalIP }, others: self.directory.otherServers)
             if self.servers.replace(with: servers, onLAN: onLAN, isComplete: isComplete) {
                 self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
             }

@@ -5,12 +5,12 @@ import TunnelWire
 extension NodeTable {
     /// By each other address that a Node's overlay announces, the address by which the tunnel knows that Node.
     ///
-    /// A kubelet can announce anything, so a Node gets no address that an untunnelled Node has, and of two claims the older wins.
+    /// A kubelet can announce anything, so a Node gets no address that a non-worker Node has, and of two claims the older wins.
     func announcedAddresses(_ input: Input) -> [IPAddress: IPAddress] {
         let nodes: [Node] = input.nodes ?? []
         guard nodes.contains(where: input.announcesAnotherAddress) else { return [:] }
         func tunnelAddress(of node: Node) -> NodeAddress? {
-            self.workers[node.name] ?? (input.isHost(node) ? node.internalIPv4?.node : nil)
+            self.workers[node.name] ?? (input.isNonWorker(node) ? node.internalIPv4?.node : nil)
         }
         var holders: [Host: String] = [:]
         for node in nodes where !input.isWorker(node) { for address in node.addresses { holders[address] = node.name } }
@@ -38,7 +38,7 @@ extension NodeTable.Input {
     }
 
     func announcesAnotherAddress(_ node: Node) -> Bool {
-        let usual: IPAddress? = self.isHost(node) ? node.internalIPv4 : nil
+        let usual: IPAddress? = self.isNonWorker(node) ? node.internalIPv4 : nil
         return self.overlayAddresses(of: node).contains { $0 != usual && !self.range.contains($0) }
     }
 }

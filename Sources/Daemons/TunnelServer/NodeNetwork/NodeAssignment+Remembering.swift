@@ -10,11 +10,14 @@ extension NodeAssignment {
     func remembering(_ earlier: NodeAssignment, _ input: NodeTable.Input, knownServers: Set<ServerName>) -> NodeAssignment {
         guard var controller = self.controller else { return self }
         var assignment: NodeAssignment = self
-        if input.nodes == nil { assignment.hosts = Set(self.hosts + earlier.hosts).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 } }
+        if input.nodes == nil {
+            assignment.nonWorkers = Set(self.nonWorkers + earlier.nonWorkers).sorted { $0.ipv4 ?? 0 < $1.ipv4 ?? 0 }
+        }
         let absent: [IPAddress] = input.absentControllers(of: knownServers, earlier: earlier.controllers)
-        assignment.controllers = assignment.hosts.filter(Set(self.controllers + absent).contains)
+        assignment.controllers = assignment.nonWorkers.filter(Set(self.controllers + absent).contains)
         // A stopped neighbour may be back by the time it is needed.
-        controller.fallbacks = (controller.fallbacks + earlier.fallbacks.filter(assignment.hosts.contains)).withoutDuplicates()
+        controller.fallbacks = (controller.fallbacks + earlier.fallbacks.filter(assignment.nonWorkers.contains))
+            .withoutDuplicates()
         let aliases = Set(controller.peerAliases + (earlier.controller?.peerAliases ?? [])).subtracting(controller.fallbacks)
         controller.peerAliases = assignment.controllers.filter(aliases.contains)
         assignment.kind = .controller(controller)

@@ -12,9 +12,9 @@ struct NodeTable: Sendable {
         case own
         case worker(String)
         case server(ServerName, isInternalIP: Bool)
-        /// An untunnelled Node without a server.
-        case host
-        /// The same, with a client.
+        /// A Node that is not a worker, and has neither a server nor a client.
+        case nodeWithoutDaemon
+        /// An ordinary Node, with the name of its client.
         case ordinary(String)
     }
 
@@ -59,7 +59,7 @@ struct NodeTable: Sendable {
         /// This speaks for the Nodes that `nodes` leaves out.
         var isDualStack: Bool = false
         /// What an earlier process knew, for as long as `nodes` is nil.
-        var ipv6Hosts: [IPAddress: IPAddress] = [:]
+        var ipv6InternalIPs: [IPAddress: IPAddress] = [:]
         var announced: [IPAddress: IPAddress] = [:]
 
         var hasIPv6: Bool {
@@ -84,8 +84,8 @@ struct NodeTable: Sendable {
             return earlier + (self.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4)
         }
 
-        /// Whether the Node is reached without a client.
-        func isHost(_ node: Node) -> Bool {
+        /// Whether the Node keeps its own InternalIP, as controllers, ordinary Nodes and Nodes without a daemon do.
+        func isNonWorker(_ node: Node) -> Bool {
             node.isControlPlane || (!self.tunnelled.contains(node.name) && !self.isWorker(node))
         }
 
@@ -95,15 +95,15 @@ struct NodeTable: Sendable {
 
     private(set) var owners: [NodeAddress: Owner] = [:]
     private(set) var workers: [String: NodeAddress] = [:]
-    /// By its IPv6 InternalIP, each host that has one.
-    private var ipv6Hosts: [IPv6Address: NodeAddress] = [:]
+    /// By its IPv6 InternalIP, each non-worker that has one.
+    private var ipv6InternalIPs: [IPv6Address: NodeAddress] = [:]
     /// Whether the kernel filters and routes IPv6 for the device.
     private var hasOwnIPv6: Bool = false
     private var lanHosts: [NodeNetworkInfo.Range] = []
     /// The servers and ordinary Nodes for which the LAN stands in, unencrypted, while they have no link.
     private var neighbours: Set<NodeAddress> = []
     private var distantNodes: Set<NodeAddress> = []
-    /// The hosts that do not fit into NODE_NETWORK, so that workers do not reach them, or not by IPv6.
+    /// How many non-workers do not fit into NODE_NETWORK, so that workers do not reach them, or not by IPv6.
     private(set) var untold: (ipv4: Int, ipv6: Int) = (0, 0)
     /// Each client's own address is added when it is sent.
     private(set) var info = NodeNetworkInfo()
@@ -124,31 +124,37 @@ struct NodeTable: Sendable {
             case .server(let name): self.owners[address] = name == input.name ? .own : .server(name, isInternalIP: false)
             }
         }
-        self.addHosts(input)
-        let ipv6Hosts: [NodeAddress: IPv6Address] = self.addIPv6Hosts(input)
+        self.addNonWorkers(input)
+        let ipv6InternalIPs: [NodeAddress: IPv6Address] = self.addIPv6InternalIPs(input)
         ranges.sort { ($0.length, $0.network.ipv4 ?? 0) < ($1.length, $1.network.ipv4 ?? 0) }
-        let hosts: [NodeAddress] = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
-        let servers: [NodeAddress] = hosts.filter(self.isServers)
+        let nonWorkers: [NodeAddress] = self.owners.filter { if case .worker = $0.value { false } else { true } }.keys.sorted()
+        let servers: [NodeAddress] = nonWorkers.filter(self.isServers)
         let controlPlane: [IPAddress] = (input.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4) + input.apiservers
         let controllers = Set(servers + controlPlane.compactMap(\.node))
         // The frame has limits, and a worker that does not know a controller is cut off.
-        let ranked: [NodeAddress] = hosts.filter(controllers.contains) + hosts.filter { !controllers.contains($0) }
+        let ranked: [NodeAddress] = nonWorkers.filter(controllers.contains) + nonWorkers.filter { !controllers.contains($0) }
         let toldIPv6: [(NodeAddress, IPv6Address)] = Array(
-            ranked.compactMap { host in ipv6Hosts[host].map { (host, $0) } }.prefix(NodeNetworkInfo.Details.ipv6HostLimit))
+            ranked.compactMap { node in ipv6InternalIPs[node].map { (node, $0) } }
+                .prefix(NodeNetworkInfo.Details.ipv6InternalIPLimit))
         let announced: [IPAddress: IPAddress] = input.nodes == nil ? input.announced : self.announcedAddresses(input)
         self.info = NodeNetworkInfo(
             isComplete: input.nodes != nil, ranges: Self.onWire(ranges),
-            hosts: ranked.prefix(NodeNetworkInfo.hostLimit).sorted(), own: hosts.filter { self.owners[$0] == .own },
+            nonWorkers: ranked.prefix(NodeNetworkInfo.nonWorkerLimit).sorted(),
+            own: nonWorkers.filter { self.owners[$0] == .own },
             details: Self.details(
-                input, strays: ranges.filter { $0 != input.range }, ipv6Hosts: Dictionary(toldIPv6) { $1 }, announced: announced))
-        self.untold = (hosts.count - self.info.hosts.count, hosts.count { ipv6Hosts[$0] != nil } - toldIPv6.count)
+                input, strays: ranges.filter { $0 != input.range }, ipv6InternalIPs: Dictionary(toldIPv6) { $1 },
+                announced: announced))
+        self.untold = (
+            nonWorkers.count - self.info.nonWorkers.count, nonWorkers.count { ipv6InternalIPs[$0] != nil } - toldIPv6.count
+        )
         let neighbours: Set<IPAddress> = input.neighbours.union(input.ordinary.values).subtracting(input.distantNodes)
         if !input.isUpgrading { self.neighbours = Set(neighbours.compactMap(\.node)) }
         self.distantNodes = Set(input.distantNodes.compactMap(\.node))
         self.lanHosts = Self.onWire(input.lanHosts.flatMap { $0.range.subtracting([input.range]) })
         guard let own = input.addresses[.server(input.name)] else { return }
         var assignment = NodeAssignment(
-            .controller(self.controller(input, servers: servers)), address: own.address, ranges: ranges, hosts: hosts.map(\.ip))
+            .controller(self.controller(input, servers: servers)), address: own.address, ranges: ranges,
+            nonWorkers: nonWorkers.map(\.ip))
         assignment.controllers = servers.map(\.ip).filter { !input.range.contains($0) }
         assignment.announced = announced
         assignment.usedRanges = [input.usedRange] + ranges.filter { $0 != input.range }
@@ -156,7 +162,7 @@ struct NodeTable: Sendable {
         assignment.lanHosts = input.lanHosts
         assignment.opensPodPorts = input.opensPodPorts
         assignment.isDualStack = input.hasIPv6
-        assignment.ipv6Hosts = Dictionary(uniqueKeysWithValues: ipv6Hosts.map { ($0.ip, $1.ip) })
+        assignment.ipv6InternalIPs = Dictionary(uniqueKeysWithValues: ipv6InternalIPs.map { ($0.ip, $1.ip) })
         self.assignment = assignment
         self.hasOwnIPv6 = assignment.ipv6 != nil
     }
@@ -199,7 +205,7 @@ struct NodeTable: Sendable {
 
     /// - Parameter strays: the addresses from an earlier `node_cidr`.
     private static func details(
-        _ input: Input, strays: [CIDR], ipv6Hosts: [NodeAddress: IPv6Address], announced: [IPAddress: IPAddress]
+        _ input: Input, strays: [CIDR], ipv6InternalIPs: [NodeAddress: IPv6Address], announced: [IPAddress: IPAddress]
     ) -> NodeNetworkInfo.Details {
         let nodes = input.nodes ?? []
         // Not the workers' podCIDRs, or every worker would be told of every join.
@@ -213,15 +219,15 @@ struct NodeTable: Sendable {
             podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
             isDualStack: input.hasIPv6,
             opensPodPorts: input.opensPodPorts, podPorts: input.podPorts.map { UInt16($0)...UInt16($0) },
-            usedRanges: Self.onWire([input.usedRange] + strays), ipv6Hosts: ipv6Hosts, lanHosts: lanHosts,
+            usedRanges: Self.onWire([input.usedRange] + strays), ipv6InternalIPs: ipv6InternalIPs, lanHosts: lanHosts,
             missesLANHosts: !input.reachesLANHosts,
             announced: announced.reduce(into: [:]) { map, entry in
                 if let address = entry.key.node { map[address] = entry.value.node }
             })
     }
 
-    /// A worker's kubelet can report any address, so only the InternalIPs of untunnelled Nodes count, and only outside the range.
-    private mutating func addHosts(_ input: Input) {
+    /// A worker's kubelet can report any address, so only the InternalIPs of non-worker Nodes count, and only outside the range.
+    private mutating func addNonWorkers(_ input: Input) {
         func add(_ address: IPAddress?, _ owner: Owner) {
             guard let address, address.isRoutable, !input.range.contains(address), let number = address.node else { return }
             if self.owners[number] == nil { self.owners[number] = owner }
@@ -232,43 +238,43 @@ struct NodeTable: Sendable {
             add(address, .ordinary(name))
             if let number = address.node, self.owners[number] == .ordinary(name) { self.workers[name] = number }
         }
-        let untunnelled = (input.nodes ?? []).filter(input.isHost)
-        for node in untunnelled { add(node.internalIPv4, .host) }
+        let nonWorkers = (input.nodes ?? []).filter(input.isNonWorker)
+        for node in nonWorkers { add(node.internalIPv4, .nodeWithoutDaemon) }
         // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
         for address in input.apiservers {
-            let internalIP: NodeAddress? = untunnelled.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.node
+            let internalIP: NodeAddress? = nonWorkers.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.node
             let owner: Owner? = input.ownAddresses.contains(address) ? .own : internalIP.flatMap { self.owners[$0] }
             switch owner {
             case .own?: add(address, .own)
             case .server(let name, _)?: add(address, .server(name, isInternalIP: false))
             // Forwarded to a public address, a packet from node_cidr would get no reply.
-            default: if address.isPrivate { add(address, .host) }
+            default: if address.isPrivate { add(address, .nodeWithoutDaemon) }
             }
         }
     }
 
     /// The controllers come first, so that no other Node can take their addresses.
-    private mutating func addIPv6Hosts(_ input: Input) -> [NodeAddress: IPv6Address] {
+    private mutating func addIPv6InternalIPs(_ input: Input) -> [NodeAddress: IPv6Address] {
         guard input.hasIPv6 else { return [:] }
         let claims: [(IPAddress?, IPAddress?)] =
-            input.nodes?.filter(input.isHost)
+            input.nodes?.filter(input.isNonWorker)
             .sorted { $0.isControlPlane == $1.isControlPlane ? $0.isOlder(than: $1) : $0.isControlPlane }
-            .map { ($0.internalIPv4, $0.internalIPv6) } ?? input.ipv6Hosts.map { ($0, $1) }
+            .map { ($0.internalIPv4, $0.internalIPv6) } ?? input.ipv6InternalIPs.map { ($0, $1) }
         var addresses: [NodeAddress: IPv6Address] = [:]
         for case (let ipv4?, let ipv6?) in claims where ipv6.isRoutable && !input.range.contains(ipv4) {
-            guard let host = ipv4.node, let address = IPv6Address(ipv6), address.worker == nil, addresses[host] == nil,
-                self.ipv6Hosts[address] == nil, input.nodes == nil || self.owners[host] != nil
+            guard let node = ipv4.node, let address = IPv6Address(ipv6), address.worker == nil, addresses[node] == nil,
+                self.ipv6InternalIPs[address] == nil, input.nodes == nil || self.owners[node] != nil
             else { continue }
-            if case .worker? = self.owners[host] { continue }
-            addresses[host] = address
-            self.ipv6Hosts[address] = host
+            if case .worker? = self.owners[node] { continue }
+            addresses[node] = address
+            self.ipv6InternalIPs[address] = node
         }
         return addresses
     }
 
     /// Only workers have the address that is made of their node address.
     func node(at address: PacketAddress) -> NodeAddress? {
-        guard case .ipv6(let ipv6) = address, let worker = ipv6.worker else { return address.node(among: self.ipv6Hosts) }
+        guard case .ipv6(let ipv6) = address, let worker = ipv6.worker else { return address.node(among: self.ipv6InternalIPs) }
         return if case .worker? = self.owners[worker] { worker } else { nil }
     }
 
@@ -294,8 +300,8 @@ struct NodeTable: Sendable {
         case (.worker(let name)?, _): return .worker(name, mayRelay: origin != .peer)
         case (.ordinary(let name)?, .worker), (.ordinary(let name)?, .peer):
             return .worker(name, mayRelay: origin != .peer, orDevice: mayTakeLAN)
-        case (.host?, .worker) where hasDevice && isDistant: return .guardedDevice
-        case (.own?, .worker), (.own?, .peer), (.host?, .worker): return hasDevice ? .device : .drop(.noRoute)
+        case (.nodeWithoutDaemon?, .worker) where hasDevice && isDistant: return .guardedDevice
+        case (.own?, .worker), (.own?, .peer), (.nodeWithoutDaemon?, .worker): return hasDevice ? .device : .drop(.noRoute)
         case (.server(let name, _)?, .worker): return .server(name, orDevice: mayTakeLAN)
         case (.server(let name, isInternalIP: false)?, .device): return .server(name, orDevice: false)
         // The kernel's filter checks the port.

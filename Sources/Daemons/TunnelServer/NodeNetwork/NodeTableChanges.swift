@@ -43,9 +43,9 @@ struct NodeTableChanges {
         full.addresses = self.addresses
         var basis: NodeTable.Input = input
         basis.ordinary = self.ordinary
-        basis.nodes = full.nodes?.filter { full.isHost($0) || full.announcesAnotherAddress($0) }.sorted { $0.name < $1.name }
-        // A Node stays on that list when it turns from a host into a worker that still reports its old address.
-        basis.tunnelled = Set((basis.nodes ?? []).filter { !full.isHost($0) }.map(\.name))
+        basis.nodes = full.nodes?.filter { full.isNonWorker($0) || full.announcesAnotherAddress($0) }.sorted { $0.name < $1.name }
+        // A Node stays on that list when it becomes a worker that still reports its old address.
+        basis.tunnelled = Set((basis.nodes ?? []).filter { !full.isNonWorker($0) }.map(\.name))
         basis.isDualStack = full.hasIPv6
         guard basis != self.basis else { return .workers(workers) }
         self.basis = basis

@@ -55,8 +55,8 @@ extension ServerNodeNetwork {
             return RouteRow(destination: "ordinary Nodes", kind: .nodeNetwork, state: .refused, reason: reason)
         }
         return [
-            row(table.untold.ipv4, limit: NodeNetworkInfo.hostLimit, family: "IPv4"),
-            row(table.untold.ipv6, limit: NodeNetworkInfo.Details.ipv6HostLimit, family: "IPv6"),
+            row(table.untold.ipv4, limit: NodeNetworkInfo.nonWorkerLimit, family: "IPv4"),
+            row(table.untold.ipv6, limit: NodeNetworkInfo.Details.ipv6InternalIPLimit, family: "IPv6"),
         ].compactMap(\.self)
     }
 
@@ -77,7 +77,8 @@ extension ServerNodeNetwork {
     /// A server that is down or starting has no InternalIP either, and other checks report that.
     private func controllersWithoutServer(_ table: NodeTable) -> [RouteRow] {
         let carrying = Set(
-            self.directory.otherServers.filter { $0.member.state == .alive && ($0.record?.nodeHost ?? 0) != 0 }.map(\.member.name)
+            self.directory.otherServers.filter { $0.member.state == .alive && ($0.record?.internalIP ?? 0) != 0 }
+                .map(\.member.name)
         )
         let voters: [ServerName] = self.directory.leadership?.voters.voters.map(\.name) ?? []
         guard table.assignment?.controller?.internalIP != nil, !voters.isEmpty,
@@ -85,7 +86,7 @@ extension ServerNodeNetwork {
         else { return [] }
         let controllers: [Node] = self.routing.watcher?.withView { $0.nodes.objects.values.filter(\.isControlPlane) } ?? []
         return controllers.sorted { $0.name < $1.name }.compactMap { node in
-            guard let address = node.internalIPv4?.node, table.owners[address] == .host else { return nil }
+            guard let address = node.internalIPv4?.node, table.owners[address] == .nodeWithoutDaemon else { return nil }
             let reason: String =
                 "the control plane Node \(node.name) runs no gotunnel server of this cluster, so without a route by hand its apiserver "
                 + "reaches no worker; join it with an invitation from gotunnelctl invite --controller, or delete the Node if it is gone"
@@ -107,9 +108,9 @@ extension ServerNodeNetwork {
         return table.owners.sorted { $0.key < $1.key }.compactMap { node, owner in
             switch owner {
             case .server(let name, isInternalIP: true) where !capable.contains(name):
-                return assignment.ipv6Hosts[node.ip].map { lacking(name, at: $0) }
+                return assignment.ipv6InternalIPs[node.ip].map { lacking(name, at: $0) }
             case .ordinary(let name) where self.routing.carriesIPv6(name) == false:
-                return assignment.ipv6Hosts[node.ip].map { lacking(name, at: $0) }
+                return assignment.ipv6InternalIPs[node.ip].map { lacking(name, at: $0) }
             case .worker(let name):
                 let address: IPAddress = node.uniqueLocal.ip
                 // The row for IPv4 tells if it is offline.

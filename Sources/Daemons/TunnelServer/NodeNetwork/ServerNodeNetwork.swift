@@ -44,7 +44,7 @@ struct ServerNodeNetwork: Sendable {
     /// After a live upgrade, the other servers must not take this one for stopped, or they would send its packets over the LAN.
     func announceStoredAddress() {
         guard let device = self.nodeDevice, device.isUpgrading, let assignment = device.assignment else { return }
-        self.announcer.publish(nodeHost: assignment.controller?.internalIP?.node ?? 0, carriesIPv6: assignment.ipv6 != nil)
+        self.announcer.publish(internalIP: assignment.controller?.internalIP?.node ?? 0, carriesIPv6: assignment.ipv6 != nil)
     }
 
     /// Returns once the device has its stored address. The task runs until it is cancelled.
@@ -234,7 +234,7 @@ struct ServerNodeNetwork: Sendable {
             device.set(device.assignment.map { assignment.remembering($0, input, knownServers: known) } ?? assignment)
         }
         if let address = input.internalIP,
-            let node = input.nodes?.first(where: { $0.internalIPv4 == address && input.isHost($0) })
+            let node = input.nodes?.first(where: { $0.internalIPv4 == address && input.isNonWorker($0) })
         {
             device.set(podCIDRs: node.podCIDRs)
         }
@@ -242,7 +242,7 @@ struct ServerNodeNetwork: Sendable {
         nodes.apply(change)
         let isNews: Bool = nodes.set(device.isUp ? .ready : failure.map { .failed($0) } ?? .starting, obstacles: obstacles)
         if device.isUp || !device.isUpgrading {
-            self.announcer.publish(nodeHost: device.isUp ? input.internalIP?.node ?? 0 : nil, carriesIPv6: device.carriesIPv6)
+            self.announcer.publish(internalIP: device.isUp ? input.internalIP?.node ?? 0 : nil, carriesIPv6: device.carriesIPv6)
         }
         guard case .workers(let workers) = change, !isNews else {
             self.announcer.announceClusterInfo()
@@ -256,8 +256,8 @@ struct ServerNodeNetwork: Sendable {
         let settings = self.settings.current.kubernetes
         var input = NodeTable.Input(name: self.directory.name, range: range, addresses: [:])
         for (member, record) in self.directory.otherServers where member.state != .dead {
-            if let host = record?.nodeHost {
-                input.peers.updateValue(host == 0 ? nil : host.ip, forKey: member.name)
+            if let internalIP = record?.internalIP {
+                input.peers.updateValue(internalIP == 0 ? nil : internalIP.ip, forKey: member.name)
             }
         }
         if let device = self.nodeDevice {
@@ -288,13 +288,13 @@ struct ServerNodeNetwork: Sendable {
         if input.nodes == nil, let earlier {
             input.strayNodes = earlier.controller?.strayNodes ?? [:]
             input.isDualStack = earlier.isDualStack
-            input.ipv6Hosts = earlier.ipv6Hosts
+            input.ipv6InternalIPs = earlier.ipv6InternalIPs
             input.announced = earlier.announced
         }
         return input
     }
 
-    /// That of the Node with this server's name, or else of any untunnelled Node, if this machine has the address.
+    /// That of the Node with this server's name, or else of any non-worker Node, if this machine has the address.
     private func internalIP(among input: NodeTable.Input, or earlier: IPAddress?) -> IPAddress? {
         guard let nodes = input.nodes, !input.ownAddresses.isEmpty else { return earlier }
         let candidates = nodes.filter {

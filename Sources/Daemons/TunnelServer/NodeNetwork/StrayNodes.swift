@@ -88,8 +88,8 @@ extension StrayNodes {
         let nodes: [Node] = all.filter { node in
             guard let address = node.internalIPv4, suspects.contains(address), !node.isControlPlane else { return false }
             // A new process has no owners yet.
-            let owner: NodeTable.Owner = address.node.flatMap { routing.nodes?.owner(of: $0) } ?? .host
-            return owner == .host && !routing.isTunnelled(node.name)
+            let owner: NodeTable.Owner = address.node.flatMap { routing.nodes?.owner(of: $0) } ?? .nodeWithoutDaemon
+            return owner == .nodeWithoutDaemon && !routing.isTunnelled(node.name)
         }
         self.init(
             nodes: nodes, sharedAddresses: shared, earlier: earlier,

@@ -134,7 +134,7 @@ final class SessionRouting {
     private var sharedAddresses: [RouteClaims.SharedAddress] {
         let locals: [NodeAddress] = self.paths?.report.locator?.locals.compactMap { IPAddress(ipv4: $0.address).node } ?? []
         return Set(self.claimed.sharedAddresses.map(\.address) + locals).sorted().compactMap { address in
-            guard self.table.nodes?.owner(of: address) == .host else { return nil }
+            guard self.table.nodes?.owner(of: address) == .nodeWithoutDaemon else { return nil }
             return .init(address, isLinkSource: HostPort(self.details.source)?.address?.unmapped == address.ip)
         }
     }

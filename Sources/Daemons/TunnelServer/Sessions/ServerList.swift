@@ -154,7 +154,7 @@ extension ServerSettings {
         }
         var addresses: [ServerName: PeerAddress] = [:]
         addresses[self.name] = address(own, among: [])
-        for (member, record) in others { addresses[member.name] = address(record?.nodeHost, among: member.addresses) }
+        for (member, record) in others { addresses[member.name] = address(record?.internalIP, among: member.addresses) }
         return addresses
     }
 

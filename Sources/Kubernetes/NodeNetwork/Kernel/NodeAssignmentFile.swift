@@ -10,6 +10,7 @@ package struct NodeAssignmentFile: Sendable {
         var learned = LearnedState()
     }
 
+    /// The names of the properties are the stored keys, in which a "host" is one of `NodeAssignment.nonWorkers`.
     private struct Document: VersionedDocument {
         var version = 1
         var address: String
@@ -27,7 +28,7 @@ package struct NodeAssignmentFile: Sendable {
         var gateway: String?
         var controllers: [String]?
         var announced: [String: String]?
-        var hostPorts: [StoredHostPorts]?
+        var hostPorts: [StoredNodePorts]?
         var provenDefaultRoute: StoredRoute?
         var callers: [String]?
         var peerAliases: [String]?
@@ -46,8 +47,8 @@ package struct NodeAssignmentFile: Sendable {
         var gateways: [String]
     }
 
-    /// Most hosts admit the same ports.
-    private struct StoredHostPorts: Codable, Sendable {
+    /// Most Nodes admit the same ports.
+    private struct StoredNodePorts: Codable, Sendable {
         var hosts: [String]
         var ports: [String]
     }
@@ -72,7 +73,7 @@ package struct NodeAssignmentFile: Sendable {
         else { return nil }
         var assignment = NodeAssignment(
             Self.kind(in: document, role), address: address, ranges: Self.ranges(document.ranges),
-            hosts: Self.addresses(document.hosts))
+            nonWorkers: Self.addresses(document.hosts))
         assignment.clusterPorts = document.clusterPorts?.compactMap { PortRange($0) } ?? []
         assignment.isDualStack = document.isDualStack ?? false
         assignment.opensPodPorts = document.opensPodPorts ?? false
@@ -88,8 +89,10 @@ package struct NodeAssignmentFile: Sendable {
             else { continue }
             assignment.lanHosts.append(host)
         }
-        for (host, text) in document.ipv6Hosts ?? [:] {
-            if let host = IPAddress(host), let address = IPAddress(text), address.isIPv6 { assignment.ipv6Hosts[host] = address }
+        for (node, text) in document.ipv6Hosts ?? [:] {
+            if let node = IPAddress(node), let address = IPAddress(text), address.isIPv6 {
+                assignment.ipv6InternalIPs[node] = address
+            }
         }
         return Contents(assignment: assignment, learned: Self.learned(in: document, role))
     }
@@ -106,12 +109,12 @@ package struct NodeAssignmentFile: Sendable {
             return .controller(controller)
         }
         if document.hosts.contains(document.address) { return .ordinaryNode(fallbacks: fallbacks) }
-        var hostPorts: [IPAddress: Set<PortRange>] = [:]
+        var portsByNode: [IPAddress: Set<PortRange>] = [:]
         for stored in document.hostPorts ?? [] {
             let ports = Set(stored.ports.compactMap { PortRange($0) })
-            for host in Self.addresses(stored.hosts) { hostPorts[host] = ports }
+            for node in Self.addresses(stored.hosts) { portsByNode[node] = ports }
         }
-        return .worker(hostPorts: hostPorts)
+        return .worker(portsByNode: portsByNode)
     }
 
     private static func learned(in document: Document, _ role: Role) -> LearnedState {
@@ -145,15 +148,15 @@ package struct NodeAssignmentFile: Sendable {
         let learned: LearnedState = contents.learned
         var document = Document(
             address: "\(assignment.address)", ranges: assignment.ranges.map(\.description),
-            hosts: assignment.hosts.map(\.description), internalIP: assignment.controller?.internalIP?.description,
+            hosts: assignment.nonWorkers.map(\.description), internalIP: assignment.controller?.internalIP?.description,
             fallbacks: assignment.fallbacks.map(\.description), aliases: assignment.controller?.aliases.map(\.description) ?? [],
             clusterPorts: assignment.clusterPorts.map(\.description), isDualStack: assignment.isDualStack,
             opensPodPorts: assignment.opensPodPorts, usedRanges: assignment.usedRanges.map(\.description),
-            ipv6Hosts: Dictionary(uniqueKeysWithValues: assignment.ipv6Hosts.map { ("\($0)", "\($1)") }))
+            ipv6Hosts: Dictionary(uniqueKeysWithValues: assignment.ipv6InternalIPs.map { ("\($0)", "\($1)") }))
         document.controllers = assignment.controllers.map(\.description)
         document.announced = Dictionary(uniqueKeysWithValues: assignment.announced.map { ("\($0)", "\($1)") })
-        document.hostPorts = Dictionary(grouping: assignment.hostPorts, by: \.value).map { ports, entries in
-            StoredHostPorts(hosts: entries.map(\.key.description).sorted(), ports: ports.map(\.description).sorted())
+        document.hostPorts = Dictionary(grouping: assignment.portsByNode, by: \.value).map { ports, entries in
+            StoredNodePorts(hosts: entries.map(\.key.description).sorted(), ports: ports.map(\.description).sorted())
         }
         document.provenDefaultRoute = learned.provenDefaultRoute.map {
             StoredRoute(

@@ -93,7 +93,7 @@ struct MachineSurvey {
     }
 
     private func summary(of rules: [RoutingRule], routes: [Route], _ assignment: NodeAssignment) -> MachineFacts.OtherRules {
-        let nodes = RangeSet(assignment.ranges + (self.input.isWorker ? assignment.hosts.map { CIDR($0) } : []))
+        let nodes = RangeSet(assignment.ranges + (self.input.isWorker ? assignment.nonWorkers.map { CIDR($0) } : []))
         let byTable: [UInt32: [Route]] = Dictionary(grouping: routes, by: \.table)
         let overlays: [(source: CIDR, routes: [Route])] = rules.compactMap { rule in
             let isBySource: Bool = !rule.isProtected && !rule.isInverted && rule.mask == 0

@@ -9,7 +9,7 @@ struct Watchlist: Sendable {
 
     init(_ input: NodeInput) {
         let assignments: [NodeAssignment] = [input.assignment, input.assignment.ipv6].compactMap(\.self)
-        var addresses: [IPAddress] = assignments.flatMap(\.hosts) + input.links.addresses
+        var addresses: [IPAddress] = assignments.flatMap(\.nonWorkers) + input.links.addresses
         addresses += AddressFamily.all(hasIPv6: true).map(\.anyOnTheInternet)
         let ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range) + input.statedPodCIDRs
         self.ranges = RangeSet(ranges + addresses.map { CIDR($0) })

@@ -26,6 +26,6 @@ package struct LearnedState: Sendable, Equatable {
     /// An answer says nothing of a controller that is gone, or once this one has moved.
     mutating func forgetNeighbours(between old: NodeAssignment?, and new: NodeAssignment) {
         if let before = old?.controller?.internalIP, let now = new.controller?.internalIP, before != now { self.neighbours = [] }
-        self.neighbours.removeAll { !new.hosts.contains($0) }
+        self.neighbours.removeAll { !new.nonWorkers.contains($0) }
     }
 }

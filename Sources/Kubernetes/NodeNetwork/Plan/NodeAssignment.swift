@@ -10,8 +10,8 @@ package struct NodeAssignment: Sendable, Equatable {
         case controller(Controller)
         /// A Node beside the controllers. Its address is its InternalIP, and its device leads only to the workers.
         case ordinaryNode(fallbacks: [IPAddress])
-        /// A machine that reaches the other Nodes through the device. It knows what each host admits besides `clusterPorts`.
-        case worker(hostPorts: [IPAddress: Set<PortRange>])
+        /// A machine that reaches the other Nodes through the device. It knows what each of `nonWorkers` admits besides `clusterPorts`.
+        case worker(portsByNode: [IPAddress: Set<PortRange>])
     }
 
     package struct Controller: Sendable, Equatable {
@@ -39,9 +39,9 @@ package struct NodeAssignment: Sendable, Equatable {
     package var address: IPAddress
     /// Where the workers' addresses are.
     package var ranges: [CIDR]
-    /// The addresses of the servers and apiservers, and the InternalIPs of the untunnelled Nodes. Sorted.
-    package var hosts: [IPAddress]
-    /// The addresses in `hosts` at which a server has been seen.
+    /// The addresses of the servers and apiservers, and the InternalIPs of the Nodes that are not workers. Sorted.
+    package var nonWorkers: [IPAddress]
+    /// The addresses in `nonWorkers` at which a server has been seen.
     package var controllers: [IPAddress] = []
     /// By the address that a Node's overlay announces in its place, the Node's InternalIP or node address.
     package var announced: [IPAddress: IPAddress] = [:]
@@ -57,14 +57,14 @@ package struct NodeAssignment: Sendable, Equatable {
     package var lanHosts: [LANHost] = []
     /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
-    /// This maps each host to its IPv6 InternalIP.
-    package var ipv6Hosts: [IPAddress: IPAddress] = [:]
+    /// The IPv6 InternalIPs of `nonWorkers`, by their IPv4 addresses.
+    package var ipv6InternalIPs: [IPAddress: IPAddress] = [:]
 
-    package init(_ kind: Kind, address: IPAddress, ranges: [CIDR], hosts: [IPAddress]) {
+    package init(_ kind: Kind, address: IPAddress, ranges: [CIDR], nonWorkers: [IPAddress]) {
         self.kind = kind
         self.address = address
         self.ranges = ranges
-        self.hosts = hosts
+        self.nonWorkers = nonWorkers
     }
 
     /// Nil on another machine.
@@ -82,33 +82,34 @@ package struct NodeAssignment: Sendable, Equatable {
     }
 
     /// Empty unless this is a worker.
-    package var hostPorts: [IPAddress: Set<PortRange>] { if case .worker(let ports) = self.kind { ports } else { [:] } }
+    package var portsByNode: [IPAddress: Set<PortRange>] { if case .worker(let ports) = self.kind { ports } else { [:] } }
 
-    /// The same place in IPv6; nil unless the cluster is dual stack, and for a host without an IPv6 InternalIP.
+    /// The same place in IPv6; nil unless the cluster is dual stack, and for a Node without an IPv6 InternalIP.
     ///
     /// Only a worker's device gets an IPv6 address. flanneld would choose the device of a controller that had one.
     package var ipv6: NodeAssignment? {
         let own: IPAddress? =
-            self.isWorker ? self.address.node?.uniqueLocal.ip : self.ipv6Hosts[self.controller?.internalIP ?? self.address]
+            self.isWorker ? self.address.node?.uniqueLocal.ip : self.ipv6InternalIPs[self.controller?.internalIP ?? self.address]
         guard self.isDualStack, let own else { return nil }
-        var ipv6 = NodeAssignment(self.ipv6Kind, address: own, ranges: [IPv6Address.workers], hosts: self.inIPv6(self.hosts))
+        var ipv6 = NodeAssignment(
+            self.ipv6Kind, address: own, ranges: [IPv6Address.workers], nonWorkers: self.inIPv6(self.nonWorkers))
         ipv6.controllers = self.inIPv6(self.controllers)
         ipv6.clusterPorts = self.clusterPorts
         ipv6.opensPodPorts = self.opensPodPorts
         return ipv6
     }
 
-    /// Leaves out the hosts without an IPv6 InternalIP.
-    func inIPv6(_ hosts: [IPAddress]) -> [IPAddress] { hosts.compactMap { self.ipv6Hosts[$0] } }
+    /// Leaves out the Nodes without an IPv6 InternalIP.
+    func inIPv6(_ nonWorkers: [IPAddress]) -> [IPAddress] { nonWorkers.compactMap { self.ipv6InternalIPs[$0] } }
 
     private var ipv6Kind: Kind {
         switch self.kind {
         case .controller: return .controller(Controller(fallbacks: self.inIPv6(self.fallbacks)))
         case .ordinaryNode: return .ordinaryNode(fallbacks: self.inIPv6(self.fallbacks))
-        case .worker(let hostPorts):
+        case .worker(let portsByNode):
             var ports: [IPAddress: Set<PortRange>] = [:]
-            for (host, address) in self.ipv6Hosts { ports[address] = hostPorts[host] }
-            return .worker(hostPorts: ports)
+            for (node, address) in self.ipv6InternalIPs { ports[address] = portsByNode[node] }
+            return .worker(portsByNode: ports)
         }
     }
 }

@@ -13,7 +13,7 @@ package struct NodePlan: Sendable {
     let roles: InterfaceRoles
     /// `node_cidr`; behind a proxy with fake IPs, only the part that is in use.
     let claimedRanges: [CIDR]
-    /// The assignment's `hosts` without virtual Nodes, such as virtual-kubelet's. A Node counts as virtual if a route to pods
+    /// The assignment's `nonWorkers` without virtual Nodes, such as virtual-kubelet's. A Node counts as virtual if a route to pods
     /// covers its InternalIP, as `10.42.0.0/24 dev cni0` covers 10.42.0.9. A real Node at such an address gets no route into the
     /// tunnel, unless it is a controller.
     let machines: [IPAddress]
@@ -35,7 +35,7 @@ package struct NodePlan: Sendable {
         self.claimedRanges = hasFakeIPs && !assignment.usedRanges.isEmpty ? assignment.usedRanges : assignment.ranges
         let pods = RangeSet(facts.specificRoutes.filter(\.leadsToPods).map(\.destination))
         let certain = Set(assignment.controllers + [assignment.address])
-        self.machines = assignment.hosts.filter { certain.contains($0) || !pods.contains($0) }
+        self.machines = assignment.nonWorkers.filter { certain.contains($0) || !pods.contains($0) }
         self.localAddresses = facts.networks.gateways.union(facts.networks.addresses.map(\.address))
     }
 
@@ -105,7 +105,7 @@ package struct NodePlan: Sendable {
     /// 198.19.200.0/24. True if no server says which part is in use: the tunnel then hides that network, but no Node is lost.
     func mayHaveNodes(in range: CIDR) -> Bool {
         let used: [CIDR] = self.assignment.usedRanges
-        return used.isEmpty || used.contains(where: range.overlaps) || self.assignment.hosts.contains(where: range.contains)
+        return used.isEmpty || used.contains(where: range.overlaps) || self.assignment.nonWorkers.contains(where: range.contains)
     }
 
     /// The part of `node_cidr` that enters the device.
@@ -121,7 +121,7 @@ package struct NodePlan: Sendable {
     }
 
     /// On a worker: its own addresses that another Node has as its InternalIP.
-    var sharedAddresses: [IPAddress] { self.input.isWorker ? self.assignment.hosts.filter(self.facts.networks.has) : [] }
+    var sharedAddresses: [IPAddress] { self.input.isWorker ? self.assignment.nonWorkers.filter(self.facts.networks.has) : [] }
 
     // MARK: Without a route
 

@@ -115,7 +115,7 @@ struct TunnelList: Sendable {
         func entry(_ reason: Reason, _ addresses: [IPAddress], _ selection: Selection) -> Entry {
             Entry(reason: reason, ranges: addresses.map { CIDR($0) }, selection: selection)
         }
-        let byPorts: [Set<PortRange>: [IPAddress]] = Dictionary(grouping: nodes) { plan.assignment.hostPorts[$0] ?? [] }
+        let byPorts: [Set<PortRange>: [IPAddress]] = Dictionary(grouping: nodes) { plan.assignment.portsByNode[$0] ?? [] }
         let particular: [Entry] = byPorts.filter { !$0.key.isEmpty }.map { entry(.someNodes, $1, .only(Traffic.of($0))) }
         return [
             entry(.unreachableNodes, Self.unreachable(among: nodes, plan), .everything),
@@ -139,10 +139,10 @@ struct TunnelList: Sendable {
         let routed = RangeSet(routes.filter { !$0.isNull }.map(\.destination))
         let nullRouted = RangeSet(routes.filter(\.isNull).map(\.destination))
         let cluster: NodeAssignment = plan.input.assignment
-        let privateHosts = Set((cluster.hosts + cluster.ipv6Hosts.values).filter(\.isPrivateOrUniqueLocal))
+        let privateNodes = Set((cluster.nonWorkers + cluster.ipv6InternalIPs.values).filter(\.isPrivateOrUniqueLocal))
         let linkEnds: Set<IPAddress> = plan.input.links.callers.union(plan.input.links.addresses)
-        let isElsewhere: Bool = plan.facts.connectivity != .neverOnline && privateHosts.isDisjoint(with: linkEnds)
-        return nodes.filter { !routed.contains($0) && (nullRouted.contains($0) || (isElsewhere && privateHosts.contains($0))) }
+        let isElsewhere: Bool = plan.facts.connectivity != .neverOnline && privateNodes.isDisjoint(with: linkEnds)
+        return nodes.filter { !routed.contains($0) && (nullRouted.contains($0) || (isElsewhere && privateNodes.contains($0))) }
     }
 
     /// The entries of `lan_hosts`, less the addresses of Nodes and of this machine. If 10.0.0.0/24 is listed, the Node 10.0.0.11
@@ -175,7 +175,7 @@ struct TunnelList: Sendable {
     private static func linksOnlyWithinTheirNetwork(_ plan: NodePlan) -> Bool {
         let links: NodeInput.Links = plan.input.links
         let arePrivate: Bool = links.servers.allSatisfy { $0.address?.isPrivateOrUniqueLocal ?? false }
-        let network = RangeSet(plan.assignment.hosts.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
+        let network = RangeSet(plan.assignment.nonWorkers.map { CIDR($0) } + plan.assignment.lanHosts.map(\.range))
         guard links.proxies.isEmpty, arePrivate else { return false }
         return plan.facts.linksByDefaultRoute.contains { address, route in
             network.contains(address) && route == plan.input.learned.provenDefaultRoute

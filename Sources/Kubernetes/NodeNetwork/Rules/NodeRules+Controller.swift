@@ -9,8 +9,8 @@ extension NodeRules {
         // connection, and kube-proxy drops what it calls invalid.
         let forwarded: [Ruleset.Rule] = self.each {
             [
-                [.destination(in: $0.own), .return], [.inputInterface(self.device), .destination(in: $0.hosts), .notrack],
-                [.source(in: $0.hosts), .destination(in: $0.nodes), .notrack],
+                [.destination(in: $0.own), .return], [.inputInterface(self.device), .destination(in: $0.nonWorkers), .notrack],
+                [.source(in: $0.nonWorkers), .destination(in: $0.nodes), .notrack],
             ]
         }
         self.add(.init("forwarded", .filter, .prerouting, priority: -300, forwarded))
@@ -61,7 +61,7 @@ extension NodeRules {
         let arriving: Ruleset.Rule = [.inputInterface(self.device), .destination(in: all), .goto("lan_ports")]
         self.add(.init("to_lan", .filter, .prerouting, priority: -160, [arriving]))
 
-        // The hosts have no route to the workers. Linux keeps a source port below 1024 in that range, as NFS demands.
+        // The LAN hosts have no route to the workers. Linux keeps a source port below 1024 in that range, as NFS demands.
         let fromWorkers: Ruleset.Rule = [.source(in: self.families[0].nodes)]
         self.add(.init("gateway", .nat, .postrouting, priority: 90, listed.map { fromWorkers + $0 + [.masquerade] }))
     }

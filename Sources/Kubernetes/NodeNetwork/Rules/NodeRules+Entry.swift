@@ -14,7 +14,7 @@ extension NodeRules {
     /// What becomes of a packet from outside. The rules count each kind by source.
     enum Refused: String, CaseIterable {
         case routed, overlay
-        /// The packet was for a Node or a listed host, and has kept the way that it had without gotunnel.
+        /// The packet was for a Node or a LAN host, and has kept the way that it had without gotunnel.
         case bypassed
 
         func set(_ family: AddressFamily) -> Ruleset.NamedSet { .init(countingAddresses: "outside_\(self.rawValue)", family) }
@@ -56,7 +56,7 @@ extension NodeRules {
         let nodes = Set(family.plan.machines)
         let announced: [CIDR] = family.plan.assignment.announced.filter { nodes.contains($0.value) }.map { CIDR($0.key) }
         let others = Ruleset.NamedSet("announced_hosts", family.family, ranges: announced.sorted(by: CIDR.precedes))
-        return [[.source(in: family.hosts)]] + (announced.isEmpty ? [] : [[.source(in: others)]])
+        return [[.source(in: family.nonWorkers)]] + (announced.isEmpty ? [] : [[.source(in: others)]])
     }
 
     private func fromPrivateNetworks(_ family: AddressFamily) -> [Ruleset.Rule] {

@@ -25,8 +25,8 @@ extension NodeRules {
 
     /// Replies, and all that comes from controllers and ordinary Nodes. A server's device delivers only the packets of workers.
     private var trusted: [Ruleset.Rule] {
-        let hosts: [Ruleset.Rule] = self.input.isController ? [] : self.each { [[.source(in: $0.hosts), .accept]] }
-        return [[.established, .accept]] + hosts
+        let nonWorkers: [Ruleset.Rule] = self.input.isController ? [] : self.each { [[.source(in: $0.nonWorkers), .accept]] }
+        return [[.established, .accept]] + nonWorkers
     }
 
     private var allowed: [Traffic] { Traffic.of(self.families[0].plan.allowedPorts) }
@@ -61,7 +61,7 @@ extension NodeRules {
     /// Servers deliver only packets for Nodes, so another destination comes from DNAT, by netfilter or by a CNI's eBPF.
     private mutating func addForwarding(lanHosts: [Ruleset.Rule]) {
         var rules: [Ruleset.Rule] = self.detourRules + [self.onlyFromDevice] + self.trusted
-        rules += self.each { family in [family.hosts, family.nodes].map { [.destination(in: $0), .goto("from_workers")] } }
+        rules += self.each { family in [family.nonWorkers, family.nodes].map { [.destination(in: $0), .goto("from_workers")] } }
         rules += self.machineInterfaces.map { [.outputInterface($0), .goto("not_to_pods")] }
         rules += self.each { [[.destination(in: $0.pods), .accept]] }
         rules += self.roles.rules(

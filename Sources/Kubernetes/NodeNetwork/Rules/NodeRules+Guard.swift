@@ -51,7 +51,7 @@ extension NodeRules {
     private func fallbackRules(_ family: Family) -> [Ruleset.Rule] {
         guard let lan = family.fallbackInterface else { return [] }
         let overLAN: Ruleset.Rule = [.outputInterface(lan), .destination(in: family.nodes)]
-        let permission: Ruleset.Rule = overLAN + [.nextHop(in: family.hosts), .return]
+        let permission: Ruleset.Rule = overLAN + [.nextHop(in: family.nonWorkers), .return]
         guard self.input.fallback == .suspended else { return [permission] }
         // The route changes after the table, and so may still name another controller than the plan.
         let suspended = Ruleset.NamedSet(
@@ -90,7 +90,7 @@ extension NodeRules {
     /// traffic with other Nodes.
     private func controllerRules(_ family: Family) -> [Ruleset.Rule] {
         let lanHosts: [CIDR] = family.plan.assignment.lanHosts.map(\.range).filter(\.network.isPrivate)
-        var destinations: [Ruleset.NamedSet] = [family.hosts]
+        var destinations: [Ruleset.NamedSet] = [family.nonWorkers]
         if !lanHosts.isEmpty { destinations.append(.init("private_lan_hosts", family.family, ranges: lanHosts)) }
         let fromWorkers = Statement.source(in: family.nodes)
         let exemptions: [Ruleset.Rule] =

@@ -25,11 +25,11 @@ extension NodeRules {
         // In the hook `output`, a packet still has the interface that it had before DNAT or interception.
         var rules: [Ruleset.Rule] = [[.destinationNAT, .return], [.mark(self.input.intercept.mark), .return]]
         rules += self.each {
-            [[.destination(in: $0.nodes), .return], [.source(in: $0.own), .destination(in: $0.hosts), .return]]
+            [[.destination(in: $0.nodes), .return], [.source(in: $0.own), .destination(in: $0.nonWorkers), .return]]
         }
         rules += self.each { Self.matches(of: $0) { $0.lanHost != nil } }.map { $0 + [.return] }
         rules.append(Self.waitForRoute)
-        rules += self.each { [[.destination(in: $0.hosts), .return]] }
+        rules += self.each { [[.destination(in: $0.nonWorkers), .return]] }
         self.add(.init("unrouted", rules + [[Self.noRoute]]))
         // Packets that conntrack knows are not masqueraded, and are none of the servers' business.
         let own: [Ruleset.Rule] = self.each { [[.source(in: $0.own), .return]] }

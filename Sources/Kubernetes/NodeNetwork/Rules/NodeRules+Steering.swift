@@ -34,7 +34,7 @@ extension NodeRules {
         let own: [CIDR] = self.machineInterfaces.flatMap(facts.addresses(of:)).map { CIDR($0) }.sorted(by: CIDR.precedes)
         guard isCaptured, !own.isEmpty, facts.otherRules.rivalForLinkMark == nil else { return [] }
         let called = Statement.answeredAt(.init("outer", family.family, ranges: own), isReply: true)
-        return [[.destination(in: family.hosts), called, .mark(0), .setMark(self.input.linkMark), .return]]
+        return [[.destination(in: family.nonWorkers), called, .mark(0), .setMark(self.input.linkMark), .return]]
     }
 
     /// The chain `listed` marks a packet if it belongs in the tunnel. The guard runs it too.
@@ -87,19 +87,19 @@ extension NodeRules {
             let port: ClosedRange<Int> = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
             return [Traffic(.udp, port), Traffic(.tcp, port)].flatMap { unrewritten([.family(family.family)] + $0.match) }
         case .endpoints: return family.toLinkEndpoint.map { [$0] } ?? []
-        case .nodePort(let port): return unrewritten([.destination(in: family.hosts)] + Traffic(.tcp, port...port).match)
+        case .nodePort(let port): return unrewritten([.destination(in: family.nonWorkers)] + Traffic(.tcp, port...port).match)
         }
     }
 
     /// firewalld's `IPv6_rpfilter` asks the routing rules for the way back, at priority 10. By then NAT may have replaced the node
     /// address, which leads into the device. So the packet has the mark that does the same, for just that long.
-    private mutating func addReversePath(from hosts: Ruleset.NamedSet) {
+    private mutating func addReversePath(from listed: Ruleset.NamedSet) {
         let kept: UInt32 = NodeInput.kubeProxyMark
         func rule(changing old: UInt32, to new: UInt32) -> Ruleset.Rule {
-            [.inputInterface(self.device), .source(in: hosts), .markBits(old, mask: ~kept), .mergeMark(new, keeping: kept)]
+            [.inputInterface(self.device), .source(in: listed), .markBits(old, mask: ~kept), .mergeMark(new, keeping: kept)]
         }
         self.add(.init("before_rpfilter", .filter, .prerouting, priority: -1, [rule(changing: 0, to: self.input.deviceMark)]))
-        let unmarking: [Ruleset.Rule] = [[.destination(in: hosts), .return], rule(changing: self.input.deviceMark, to: 0)]
+        let unmarking: [Ruleset.Rule] = [[.destination(in: listed), .return], rule(changing: self.input.deviceMark, to: 0)]
         self.add(.init("after_rpfilter", .filter, .prerouting, priority: 11, unmarking))
     }
 }

@@ -14,7 +14,7 @@ struct NodeRules {
         /// The addresses at which the other Nodes know this one.
         let own: Ruleset.NamedSet
         /// The controllers and ordinary Nodes.
-        let hosts: Ruleset.NamedSet
+        let nonWorkers: Ruleset.NamedSet
         /// `node_cidr`.
         let nodes: Ruleset.NamedSet
         let pods: Ruleset.NamedSet
@@ -50,7 +50,7 @@ struct NodeRules {
             self.plan = state.plan
             self.list = state.list
             self.own = .init("own", family, ranges: state.plan.ownAddresses.map { CIDR($0) })
-            self.hosts = .init("hosts", family, ranges: state.plan.machines.map { CIDR($0) })
+            self.nonWorkers = .init("hosts", family, ranges: state.plan.machines.map { CIDR($0) })
             self.nodes = .init("nodes", family, ranges: state.list.ranges(.nodeCIDR))
             self.pods = .init("pods", family, ranges: state.plan.input.podRanges.known(on: state.plan.facts))
             // The other entries for Nodes repeat addresses of `allNodes`.

@@ -61,8 +61,8 @@ enum NodeNetworkDiagnosis {
     }
 
     private static func path(_ facts: NodeNetworkFacts) -> [Finding] {
-        let silent: [(key: String, value: String)] = facts.silentHosts.sorted { $0.key < $1.key }
-        if let first = silent.first, silent.count == facts.triedHosts {
+        let silent: [(key: String, value: String)] = facts.silentNodes.sorted { $0.key < $1.key }
+        if let first = silent.first, silent.count == facts.triedNodes {
             return [
                 Finding(
                     .nodes, .warning, "no controller's kubelet answers through \(Self.device) (\(first.key): \(first.value))",

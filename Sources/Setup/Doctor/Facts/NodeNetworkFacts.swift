@@ -21,10 +21,10 @@ struct NodeNetworkFacts: Sendable {
     var overlays: [String: IPAddress] = [:]
     /// A worker's kubelet, if it is a process of its own.
     var kubelet: RunningKubelet?
-    /// On a worker: by address, why an untunnelled Node does not answer through the device.
-    var silentHosts: [String: String] = [:]
+    /// On a worker: by address, why a non-worker Node does not answer through the device.
+    var silentNodes: [String: String] = [:]
     /// How many were tried.
-    var triedHosts: Int = 0
+    var triedNodes: Int = 0
     /// The routers to which the kernel does not send by their own interface.
     var hiddenRouters: [HiddenRouter] = []
 }

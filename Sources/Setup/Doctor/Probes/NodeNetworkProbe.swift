@@ -42,22 +42,22 @@ struct NodeNetworkProbe {
             return facts
         }
         facts.kubelet = RunningKubelet.find()
-        let hosts: [IPAddress] = facts.routes.filter { $0.via == .tunnel && $0.state == .ok }.compactMap {
+        let nodes: [IPAddress] = facts.routes.filter { $0.via == .tunnel && $0.state == .ok }.compactMap {
             IPAddress($0.destination)
         }
-        let tried = Array(hosts.prefix(self.scope.isComplete ? .max : NodeScope.limit))
-        facts.triedHosts = tried.count
-        for (host, failure) in await tried.concurrentMap(width: 64, { ($0, await self.failure(toReach: $0)) }) {
-            facts.silentHosts["\(host)"] = failure
+        let tried = Array(nodes.prefix(self.scope.isComplete ? .max : NodeScope.limit))
+        facts.triedNodes = tried.count
+        for (node, failure) in await tried.concurrentMap(width: 64, { ($0, await self.failure(toReach: $0)) }) {
+            facts.silentNodes["\(node)"] = failure
         }
         return facts
     }
 
     /// Nil if it answers in either way: a firewall may drop one of them.
-    private func failure(toReach host: IPAddress) async -> String? {
+    private func failure(toReach node: IPAddress) async -> String? {
         let probe = PathProbe(timeout: self.timeout)
-        async let echo: NodeHealth.Echo = probe.echo(host)
-        guard let kubelet = HostPort(host: .address(host), port: Node.defaultKubeletPort),
+        async let echo: NodeHealth.Echo = probe.echo(node)
+        guard let kubelet = HostPort(host: .address(node), port: Node.defaultKubeletPort),
             let failure = await probe.connect(to: kubelet, from: nil).failure
         else { return nil }
         switch await echo {

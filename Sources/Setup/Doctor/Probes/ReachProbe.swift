@@ -22,7 +22,7 @@ struct Reach: Sendable, Equatable {
     var outcome = Probe.Outcome(.untried)
 }
 
-/// Tries the paths that do not begin at this controller, by asking the workers, and the hosts of `lan_hosts` from both ends.
+/// Tries the paths that do not begin at this controller, by asking the workers, and the LAN hosts from both ends.
 struct ReachProbe: Sendable {
     /// The rows of the node network.
     let routes: [RouteRow]
@@ -54,7 +54,7 @@ struct ReachProbe: Sendable {
         }
     }
 
-    /// Each worker tries this controller, the hosts of `lan_hosts` and a pod on the next worker, so the work is linear.
+    /// Each worker tries this controller, the LAN hosts and a pod on the next worker, so the work is linear.
     /// - Parameter own: the ports of this controller that workers need.
     func plan(for nodes: [NodeHealth], own: [HostPort]) -> [[Reach]] {
         let workers: [NodeHealth] = nodes.filter { $0.route?.client != nil && !NodeHealthDiagnosis.isOutOfReach($0) }

@@ -28,7 +28,7 @@ struct AnnouncementPolicy: Decodable {
 struct Announcements {
     typealias Labels = [String: String]
 
-    /// The untunnelled Nodes, and the workers. While there is no worker, one with a kubelet's usual labels stands for the first.
+    /// The non-worker Nodes, and the workers. While there is no worker, one with a kubelet's usual labels stands for the first.
     private let near: [Labels]
     private let distant: [Labels]
 

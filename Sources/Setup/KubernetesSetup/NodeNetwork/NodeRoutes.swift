@@ -35,21 +35,22 @@ struct NodeRoutes {
         return self.rows.filter { $0.via == .tunnel }.compactMap { CIDR($0.destination) }.first { $0.contains(address.ipv4) }
     }
 
-    /// On a worker: the untunnelled Nodes' IPv4 addresses.
-    private var hosts: [IPAddress] {
+    /// On a worker: the IPv4 addresses of the Nodes that are not workers.
+    private var nonWorkers: [IPAddress] {
         self.rows.filter { $0.via == .tunnel && !$0.isIPv6 }.compactMap { IPAddress($0.destination) }
     }
 
     /// On a worker: the apiservers' addresses that the device also carries, as an agent needs for the other ports.
     var controllerApiservers: [HostPort] {
-        let hosts: [IPAddress] = self.hosts
+        let nonWorkers: [IPAddress] = self.nonWorkers
         return self.all.filter { $0.kind == .intercept }.compactMap { HostPort($0.destination) }.filter {
-            $0.address.map(hosts.contains) ?? false
+            $0.address.map(nonWorkers.contains) ?? false
         }
     }
 
     var apiserver: HostPort? {
-        self.controllerApiservers.first ?? (self.hosts.count == 1 ? HostPort(host: .address(self.hosts[0]), port: 6_443) : nil)
+        self.controllerApiservers.first
+            ?? (self.nonWorkers.count == 1 ? HostPort(host: .address(self.nonWorkers[0]), port: 6_443) : nil)
     }
 
     /// On a worker: where an agent that is installed as the manual says looks for the apiserver. That of k3s or RKE2 needs the

@@ -8,11 +8,11 @@ package enum PacketAddress: Hashable, Sendable {
     package init(_ address: IPAddress) { self = IPv6Address(address).map(Self.ipv6) ?? .ipv4(address.node ?? 0) }
 
     /// The machine that has it; nil for an unknown IPv6 address.
-    /// - Parameter hosts: the IPv6 InternalIPs of the Nodes that are no workers.
-    package func node(among hosts: [IPv6Address: NodeAddress]) -> NodeAddress? {
+    /// - Parameter internalIPs: the IPv6 InternalIPs of the Nodes that are no workers.
+    package func node(among internalIPs: [IPv6Address: NodeAddress]) -> NodeAddress? {
         switch self {
         case .ipv4(let address): address
-        case .ipv6(let address): address.worker ?? hosts[address]
+        case .ipv6(let address): address.worker ?? internalIPs[address]
         }
     }
 
