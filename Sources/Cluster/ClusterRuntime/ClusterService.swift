@@ -11,7 +11,7 @@ import TunnelWire
 /// object runs both engines, because a running cluster can migrate between them.
 package final class ClusterService: ClusterEngine {
     /// Accepts the control links that peers dial.
-    package let controlHost: NIOLoopBound<any ControlHost>
+    package let controlReceiver: NIOLoopBound<any ControlLinkReceiver>
     private let runtime: NIOLoopBound<ClusterRuntime>
     private let group: MultiThreadedEventLoopGroup
     private let latest = Mutex(ClusterStatistics())
@@ -22,11 +22,11 @@ package final class ClusterService: ClusterEngine {
     ) async throws {
         self.group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = self.group.next()
-        (self.runtime, self.controlHost) = try await loop.submit {
+        (self.runtime, self.controlReceiver) = try await loop.submit {
             let links = ControlLinks(eventLoop: loop, proof: proof, logger: logger)
             let runtime = ClusterRuntime(
                 configuration: configuration, stored: stored, file: file, links: links, eventLoop: loop, logger: logger)
-            return (NIOLoopBound(runtime, eventLoop: loop), NIOLoopBound<any ControlHost>(links, eventLoop: loop))
+            return (NIOLoopBound(runtime, eventLoop: loop), NIOLoopBound<any ControlLinkReceiver>(links, eventLoop: loop))
         }.get()
         self.run { $0.onStatistics = { statistics in self.latest.withLock { $0 = statistics } } }
     }

@@ -9,7 +9,7 @@ import TunnelWire
 /// The control links of a server with its peers, dialled and accepted. Bound to the event loop of the control plane.
 ///
 /// A pair normally has two links, one dialled by each side. The cluster is told when the first is up and when the last is down.
-final class ControlLinks: ControlHost, PeerLinkOwner {
+final class ControlLinks: ControlLinkReceiver, PeerLinkOwner {
     private struct ActiveLink {
         var link: PeerLink
         var since: Instant

@@ -10,7 +10,7 @@ import TunnelTransport
 import TunnelWire
 
 /// The listener at `client.listen`, for servers that dial this worker and for direct links. Bound to its event loop.
-package final class WorkerPort: LinkHost {
+package final class WorkerPort: ClientSessionProvider {
     /// What authenticates other workers, by name.
     private struct PairKeys: DialerKeys {
         let keys = Live<[String: AuthenticationKey]>([:])
@@ -35,7 +35,7 @@ package final class WorkerPort: LinkHost {
 
     let address: HostPort
     let pool: DialledConnectionPool
-    weak var host: (any LinkHost)?
+    weak var sessionProvider: (any ClientSessionProvider)?
     /// Called when it has begun to listen, or has failed to.
     var onChange: () -> Void = {}
     private let provider: TLSProviderName
@@ -98,7 +98,7 @@ package final class WorkerPort: LinkHost {
     func accept(_ keys: [String: AuthenticationKey]) { self.pairKeys.keys.replace(with: keys) }
 
     package func session(for peer: AuthenticatedPeer) -> SessionDecision {
-        self.host?.session(for: peer) ?? .refuse(Close(.forbidden, "this worker has no direct links"))
+        self.sessionProvider?.session(for: peer) ?? .refuse(Close(.forbidden, "this worker has no direct links"))
     }
 
     /// Keeps trying while another program has the port.
@@ -159,7 +159,7 @@ package final class WorkerPort: LinkHost {
                 authenticator: Authenticator(tokens: try TokenRing([], for: .directLink, using: &rng)))
             let server = LinkServer(
                 party: Self.party, credentials: credentials, gate: HandshakeGate(limit: 256),
-                loops: [eventLoop], hosts: [NIOLoopBound(self, eventLoop: eventLoop)],
+                loops: [eventLoop], providers: [NIOLoopBound(self, eventLoop: eventLoop)],
                 observer: HandshakeLog(logger: self.logger),
                 metrics: TransportMetrics(), keys: self.pairKeys)
             self.server = server

@@ -131,26 +131,28 @@ final class PeerEnd: Sendable {
                 secrets: secrets.map { try Token($0) }, distinctFrom: [clientToken],
                 acceptsCertificates: options.acceptsCertificates, using: &rng)
         }
-        var (peerHosts, clientHosts): ([NIOLoopBound<any PeerHost>], [NIOLoopBound<any LinkHost>]) = ([], [])
+        var (peerHosts, clientHosts): ([NIOLoopBound<any PeerSessionProvider>], [NIOLoopBound<any ClientSessionProvider>]) = (
+            [], []
+        )
         for host in peers {
             peerHosts.append(
-                try await host.eventLoop.run { NIOLoopBound(host.value as any PeerHost, eventLoop: host.eventLoop) })
+                try await host.eventLoop.run { NIOLoopBound(host.value as any PeerSessionProvider, eventLoop: host.eventLoop) })
         }
         for host in clients {
             clientHosts.append(
-                try await host.eventLoop.run { NIOLoopBound(host.value as any LinkHost, eventLoop: host.eventLoop) })
+                try await host.eventLoop.run { NIOLoopBound(host.value as any ClientSessionProvider, eventLoop: host.eventLoop) })
         }
-        let controlHost = try await control.eventLoop.run {
-            NIOLoopBound(control.value as any ControlHost, eventLoop: control.eventLoop)
+        let controlReceiver = try await control.eventLoop.run {
+            NIOLoopBound(control.value as any ControlLinkReceiver, eventLoop: control.eventLoop)
         }
         return LinkServer(
             party: party,
             credentials: LinkCredentials(
                 tls: try .acceptor(certificate, trust: options.trust, acceptsPeers: options.acceptsCertificates),
                 certificate: certificate.fingerprint, authenticator: Authenticator(tokens: ring, peers: secrets)),
-            gate: HandshakeGate(limit: 512), loops: peers.map { $0.eventLoop }, hosts: clientHosts, observer: observer,
+            gate: HandshakeGate(limit: 512), loops: peers.map { $0.eventLoop }, providers: clientHosts, observer: observer,
             metrics: metrics, handshakeLimit: options.handshakeLimit,
-            peers: PeerAcceptor(control: controlHost, hosts: peerHosts, pace: options.pace))
+            peers: PeerAcceptor(control: controlReceiver, providers: peerHosts, pace: options.pace))
     }
 
     func stop() async throws {

@@ -16,7 +16,7 @@ struct ControlLogs: Sendable {
 }
 
 /// The control plane of a test: keeps control links, dialled and accepted ones. Loop-bound.
-final class TestControl: ControlHost, PeerLinkOwner {
+final class TestControl: ControlLinkReceiver, PeerLinkOwner {
     private let logs: ControlLogs
     private(set) var links: [PeerLink] = []
     var refuses = false
@@ -53,7 +53,7 @@ final class TestControl: ControlHost, PeerLinkOwner {
 }
 
 /// The accepted data sessions of one loop. Loop-bound.
-final class TestPeerHost: PeerHost {
+final class TestPeerHost: PeerSessionProvider {
     final class Entry: GossipReceiver {
         let driver: SessionDriver
         let secret: SessionSecret

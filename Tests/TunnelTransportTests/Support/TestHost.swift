@@ -80,7 +80,7 @@ final class Targets: Sendable {
 }
 
 /// The test server on one loop: keeps sessions as the protocol specifies. Loop-bound.
-final class TestHost: LinkHost {
+final class TestHost: ClientSessionProvider {
     enum Event: Sendable, Equatable {
         case began(name: String)
         case resumed(name: String)

@@ -119,9 +119,10 @@ final class TunnelBed: Sendable {
                 })
         }
         self.hosts = hosts
-        var bound: [NIOLoopBound<any LinkHost>] = []
+        var bound: [NIOLoopBound<any ClientSessionProvider>] = []
         for host in hosts {
-            bound.append(try await host.eventLoop.run { NIOLoopBound(host.value as any LinkHost, eventLoop: host.eventLoop) })
+            bound.append(
+                try await host.eventLoop.run { NIOLoopBound(host.value as any ClientSessionProvider, eventLoop: host.eventLoop) })
         }
         self.server = LinkServer(
             party: LocalParty(
@@ -130,7 +131,7 @@ final class TunnelBed: Sendable {
                 tls: try .acceptor(self.certificate, trust: options.trust, provider: options.provider),
                 certificate: self.certificate.fingerprint,
                 authenticator: Authenticator(tokens: ring)),
-            gate: options.gate, loops: loops, hosts: bound, observer: self.observer, metrics: metrics,
+            gate: options.gate, loops: loops, providers: bound, observer: self.observer, metrics: metrics,
             handshakeLimit: options.handshakeLimit)
         self.channel = try await self.server.bind(host: "127.0.0.1", port: 0, group: self.group).get()
         self.serverPort = self.channel.localAddress?.port ?? 0

@@ -5,7 +5,7 @@ import TunnelTransport
 import TunnelWire
 
 /// Which addresses are dialled, and when.
-extension DirectLinks: HolePuncher.Host {
+extension DirectLinks: HolePuncher.Delegate {
     var eventLoop: any EventLoop { self.servers.environment.eventLoop }
     var name: String { self.servers.settings.name }
     var serverLinks: [(session: SessionDriver, observedPort: UInt16)] { self.servers.links }

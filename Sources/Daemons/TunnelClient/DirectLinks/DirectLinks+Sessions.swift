@@ -9,7 +9,7 @@ import TunnelTransport
 import TunnelWire
 
 /// A link's life: from its handshake, through the checks of its addresses, to its end.
-extension DirectLinks: LinkHost {
+extension DirectLinks: ClientSessionProvider {
     /// A pair of workers may have this many links.
     private static let sessionLimit: Int = 12
 

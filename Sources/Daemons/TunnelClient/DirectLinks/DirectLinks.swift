@@ -81,7 +81,7 @@ final class DirectLinks {
     func start(with stored: Introductions?) {
         self.table.own = self.workerSwitch.address ?? 0
         if let stored, self.servers.settings.allowsDirectLinks { self.table.restore(stored, now: self.now) }
-        self.port.host = self
+        self.port.sessionProvider = self
         self.port.onChange = { [weak self] in self?.reconcile() }
         self.workerSwitch.onSignal = { [weak self] in self?.receive($0, from: $1, on: nil) }
         self.upkeep()

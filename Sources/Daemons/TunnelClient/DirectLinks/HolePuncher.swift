@@ -14,7 +14,7 @@ import TunnelWire
 ///     dials after half the round trip, and is the TLS client
 final class HolePuncher {
     /// What it needs of the direct links. Each `completion` gets the reason for a failure.
-    protocol Host: AnyObject {
+    protocol Delegate: AnyObject {
         var table: PairTable { get set }
         var scope: DialScope { get }
         var name: String { get }
@@ -44,35 +44,36 @@ final class HolePuncher {
     private static let lowestPort: UInt16 = 1_024
     private static let subject: String = "dialling from both ends at once"
 
-    private unowned let host: any Host
+    private unowned let delegate: any Delegate
     private var attempts: [NodeAddress: Attempt] = [:]
 
-    init(for host: any Host) { self.host = host }
+    init(for delegate: any Delegate) { self.delegate = delegate }
 
     /// Call while the pair has traffic.
     func offerIfDue(to address: NodeAddress) {
-        guard self.host.table.own < address, let pair = self.host.table.pairs[address], pair.isUnreachable,
+        guard self.delegate.table.own < address, let pair = self.delegate.table.pairs[address], pair.isUnreachable,
             pair.record.simultaneousOpen.due <= .now, self.target(of: address) != nil
         else { return }
-        self.host.table.pairs[address]?.record.simultaneousOpen.postpone(now: .now)
+        self.delegate.table.pairs[address]?.record.simultaneousOpen.postpone(now: .now)
         guard let attempt = self.begin(with: address) else { return }
         self.send(.offer(port: attempt.port), to: address)
         self.after(Self.duration) {
-            guard let pending = self.attempts[address], !pending.isDialling, let pair = self.host.table.pairs[address], !pair.isUp
+            guard let pending = self.attempts[address], !pending.isDialling, let pair = self.delegate.table.pairs[address],
+                !pair.isUp
             else { return }
             self.fail(address, "it has not answered the offer")
         }
     }
 
     func receive(_ signal: PairSignal, from address: NodeAddress) {
-        let isInitiator: Bool = self.host.table.own < address
+        let isInitiator: Bool = self.delegate.table.own < address
         switch signal {
-        case .offer where !isInitiator && self.host.table.pairs[address]?.key != nil && self.attempt(with: address) == nil:
+        case .offer where !isInitiator && self.delegate.table.pairs[address]?.key != nil && self.attempt(with: address) == nil:
             self.send(.answer(port: self.target(of: address).flatMap { _ in self.begin(with: address) }?.port ?? 0), to: address)
         case .answer(let port) where isInitiator:
             guard let attempt = self.takeTurn(with: address) else { return }
             guard port != 0 else {
-                self.fail(address, "it declines: it uses a proxy, or avoids the address of \(self.host.name)")
+                self.fail(address, "it declines: it uses a proxy, or avoids the address of \(self.delegate.name)")
                 return
             }
             self.send(.start(port: attempt.port), to: address)
@@ -84,8 +85,8 @@ final class HolePuncher {
     }
 
     private func target(of address: NodeAddress) -> IPAddress? {
-        guard let pair = self.host.table.pairs[address],
-            let target = pair.introduction?.locator.flatMap(self.host.scope.publicAddress)
+        guard let pair = self.delegate.table.pairs[address],
+            let target = pair.introduction?.locator.flatMap(self.delegate.scope.publicAddress)
         else { return nil }
         return pair.record.bar(on: target, now: .now) == nil ? target : nil
     }
@@ -96,12 +97,12 @@ final class HolePuncher {
 
     private func begin(with address: NodeAddress) -> Attempt? {
         let isIPv6: Bool? = self.target(of: address)?.isIPv6
-        let links = self.host.serverLinks.filter { $1 != 0 && ($0.socketAddresses?.local.protocol == .inet6) == isIPv6 }
+        let links = self.delegate.serverLinks.filter { $1 != 0 && ($0.socketAddresses?.local.protocol == .inet6) == isIPv6 }
         // Another one each time, in case a NAT remembers the last attempt.
         guard let (session, port) = links.randomElement(), let open = SimultaneousOpen(sharingPortWith: session) else {
             return nil
         }
-        self.attempts = self.attempts.filter { self.host.table.pairs[$0.key] != nil }
+        self.attempts = self.attempts.filter { self.delegate.table.pairs[$0.key] != nil }
         self.attempts[address] = Attempt(
             open: open, port: port, isPortPreserved: session.socketAddresses?.local.port == Int(port), since: .now)
         return self.attempts[address]
@@ -115,33 +116,34 @@ final class HolePuncher {
     }
 
     private func dial(_ address: NodeAddress, port: UInt16, _ attempt: Attempt, asTLSClient: Bool) {
-        guard port >= Self.lowestPort, let target = self.target(of: address), let key = self.host.table.pairs[address]?.key
+        guard port >= Self.lowestPort, let target = self.target(of: address), let key = self.delegate.table.pairs[address]?.key
         else { return }
         let candidate = DialScope.Candidate(address: target, port: Int(port))
         func finish(_ failure: String?) {
             if let failure {
-                self.fail(address, failure + (attempt.isPortPreserved ? "" : ", and the NAT of \(self.host.name) changes ports"))
+                self.fail(
+                    address, failure + (attempt.isPortPreserved ? "" : ", and the NAT of \(self.delegate.name) changes ports"))
             }
         }
         guard !asTLSClient else {
-            self.host.dial(candidate, of: address, key: key, by: attempt.open, completion: finish)
+            self.delegate.dial(candidate, of: address, key: key, by: attempt.open, completion: finish)
             return
         }
-        self.host.accept(candidate, by: attempt.open, completion: finish)
+        self.delegate.accept(candidate, by: attempt.open, completion: finish)
     }
 
     private func fail(_ address: NodeAddress, _ reason: String) {
-        self.host.table.pairs[address]?.record.simultaneousOpenFailure = "\(Self.subject): \(reason)"
-        self.host.reconcile()
+        self.delegate.table.pairs[address]?.record.simultaneousOpenFailure = "\(Self.subject): \(reason)"
+        self.delegate.reconcile()
     }
 
     private func send(_ signal: PairSignal, to address: NodeAddress) {
-        self.host.workerSwitch.send(signal, to: address, by: self.host.workerSwitch.carrier(to: address))
+        self.delegate.workerSwitch.send(signal, to: address, by: self.delegate.workerSwitch.carrier(to: address))
     }
 
     private func after(_ delay: Duration, _ action: @escaping () -> Void) {
-        self.host.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [host] in
-            if !host.isStopped { action() }
+        self.delegate.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [delegate] in
+            if !delegate.isStopped { action() }
         }
     }
 }

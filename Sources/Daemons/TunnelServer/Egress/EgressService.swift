@@ -10,7 +10,7 @@ import TunnelWire
 
 /// The egress listener's connections on one event loop. It keeps serving during a drain, because every webhook call of this
 /// controller's apiserver depends on it. Bound to the loop.
-final class EgressService: ConnectHost {
+final class EgressService: ConnectDelegate {
     let environment: TransportEnvironment
     private let rules: Live<ServerRules>
     private let table: RoutingTable

@@ -13,7 +13,7 @@ import TunnelTransport
 import TunnelWire
 
 /// Answers the machines that join and leave.
-final class EnrolmentService: DialerKeys, EnrolmentHost {
+final class EnrolmentService: DialerKeys, EnrolmentResponder {
     let writer: RecordWriter
     let rotation: SecretRotation
     let splitWatch: SplitWatch

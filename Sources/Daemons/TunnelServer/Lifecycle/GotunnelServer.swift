@@ -110,9 +110,10 @@ package final class GotunnelServer: Service {
                 shared, sessions: await loops.bound { $0.sessions }, configuration: path, environment: configEnvironment))
         let links = LinkServer(
             party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
-            loops: loops.all.map(\.eventLoop), hosts: await loops.bound { $0.sessions },
+            loops: loops.all.map(\.eventLoop), providers: await loops.bound { $0.sessions },
             observer: HandshakeLog(logger: shared.logger),
-            metrics: shared.metrics, peers: PeerAcceptor(control: engine.controlHost, hosts: await loops.bound { $0.relay }),
+            metrics: shared.metrics,
+            peers: PeerAcceptor(control: engine.controlReceiver, providers: await loops.bound { $0.relay }),
             keys: self.enrolment, enrolment: self.enrolment)
         await loops.map { $0.dispatcher.links = links }
         links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
@@ -220,7 +221,7 @@ package final class GotunnelServer: Service {
         await self.access.use(settings, self.access.credentials.current)
         do {
             try await self.egress.start(
-                hosts: await self.loops.bound { $0.egress }, inherited: inherited?.sockets, group: self.group,
+                delegates: await self.loops.bound { $0.egress }, inherited: inherited?.sockets, group: self.group,
                 metrics: self.shared.metrics, logger: logger)
         } catch  where inherited?.handoff != nil {
             // Exiting would lose the connections that were taken over.

@@ -46,14 +46,14 @@ final class EgressListeners: Sendable {
     }
 
     func start(
-        hosts: [NIOLoopBound<any ConnectHost>], inherited: InheritedSockets?, group: any EventLoopGroup,
+        delegates: [NIOLoopBound<any ConnectDelegate>], inherited: InheritedSockets?, group: any EventLoopGroup,
         metrics: TransportMetrics, logger: Logger
     ) async throws {
         guard let settings = self.settings else { return }
         if let path = settings.socket {
             let socket = try Self.unixSocket(at: path, settings, inherited: inherited)
             let listener = try await ConnectListener.start(
-                access: .users(Set(settings.allowUIDs.map { UInt32($0) })), hosts: hosts, group: group, metrics: metrics
+                access: .users(Set(settings.allowUIDs.map { UInt32($0) })), delegates: delegates, group: group, metrics: metrics
             ) { $0.withBoundSocket(socket.descriptor) }
             self.listening.withLock { $0.append(Listening(listener: listener, role: .egress, isActivated: socket.isActivated)) }
             let place = ListeningSocket.address(of: socket.descriptor)?.pathname ?? path
@@ -65,7 +65,7 @@ final class EgressListeners: Sendable {
                 .get()[0]
             let socket = inherited?.take(.egressTCP, at: place)
             let listener = try await ConnectListener.start(
-                access: .certificates(tls, names: Set(settings.clientNames)), hosts: hosts, group: group, metrics: metrics
+                access: .certificates(tls, names: Set(settings.clientNames)), delegates: delegates, group: group, metrics: metrics
             ) { bootstrap in socket.map { bootstrap.withBoundSocket($0.descriptor) } ?? bootstrap.bind(to: place) }
             self.listening.withLock { $0.append(Listening(listener: listener, role: .egressTCP, isActivated: false)) }
         } catch {

@@ -9,7 +9,7 @@ import TunnelWire
 
 /// One event loop's data sessions with other servers, in both directions. They carry relayed streams and the larger cluster
 /// messages. Bound to the loop.
-final class RelayService: PeerHost {
+final class RelayService: PeerSessionProvider {
     /// The sessions that this server has dialled.
     let outbound: PeerPool
     private(set) var inbound: [WireID: PeerInbound] = [:]

@@ -8,7 +8,7 @@ import TunnelTransport
 import TunnelWire
 
 /// The client sessions of one event loop: admits, resumes and ends them, and opens streams to their clients. Bound to the loop.
-final class SessionTable: LinkHost {
+final class SessionTable: ClientSessionProvider {
     let environment: TransportEnvironment
     /// A handoff is under way: a session that began now would be lost.
     private(set) var isFrozen = false

@@ -3,7 +3,7 @@ import TLSAPI
 import TunnelWire
 
 /// Handles CONNECT requests. Bound to one event loop.
-package protocol ConnectHost: AnyObject {
+package protocol ConnectDelegate: AnyObject {
     var environment: TransportEnvironment { get }
     /// Called with a complete request. Must call `accept` or `reject` exactly once.
     func connect(to target: String, for request: ConnectHandler)
@@ -28,17 +28,17 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
 
     /// The caller's address or PID, for logs.
     package let source: String
-    private let host: any ConnectHost
+    private let delegate: any ConnectDelegate
     private let access: EgressAccess
     private var state = State.reading(ConnectRequestParser())
     private var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
     private var sawEnd = false
 
-    init(source: String, access: EgressAccess, host: any ConnectHost) {
+    init(source: String, access: EgressAccess, delegate: any ConnectDelegate) {
         self.source = source
         self.access = access
-        self.host = host
+        self.delegate = delegate
     }
 
     /// Responds with 200 and returns the connection, which carries tunnelled bytes from now on. Nil if it has closed.
@@ -65,7 +65,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
 
     private func rejectWhileReading(_ error: ConnectError) {
         guard case .reading = self.state else { return }
-        self.host.rejected(error, source: self.source)
+        self.delegate.rejected(error, source: self.source)
         self.reject(error)
     }
 
@@ -97,7 +97,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
                 self.deadline?.cancel()
                 self.state = .waiting(rest)
                 // Deferred because NIO and the TLS handler may deliver more bytes in this loop iteration.
-                context.eventLoop.assumeIsolated().execute { self.host.connect(to: target, for: self) }
+                context.eventLoop.assumeIsolated().execute { self.delegate.connect(to: target, for: self) }
             } catch {
                 self.rejectWhileReading(error)
             }
@@ -120,7 +120,7 @@ package final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if (error as? TLSError)?.kind == .handshake {
-            self.host.rejected(ConnectError(403, "TLS handshake failed: \(LinkError.text(error))"), source: self.source)
+            self.delegate.rejected(ConnectError(403, "TLS handshake failed: \(LinkError.text(error))"), source: self.source)
         }
         self.state = .done
         context.close(promise: nil)

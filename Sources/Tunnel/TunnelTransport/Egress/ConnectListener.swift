@@ -11,9 +11,10 @@ package struct ConnectListener: Sendable {
 
     /// - Parameters:
     ///   - bind: binds the bootstrap to an address or to an already bound socket.
-    ///   - hosts: one for each event loop of `group`.
+    ///   - delegates: one for each event loop of `group`.
     package static func start(
-        access: EgressAccess, hosts: [NIOLoopBound<any ConnectHost>], group: any EventLoopGroup, metrics: TransportMetrics,
+        access: EgressAccess, delegates: [NIOLoopBound<any ConnectDelegate>], group: any EventLoopGroup,
+        metrics: TransportMetrics,
         bind: (ServerBootstrap) -> EventLoopFuture<any Channel>
     ) async throws -> ConnectListener {
         let connections = ConnectionCount()
@@ -22,19 +23,19 @@ package struct ConnectListener: Sendable {
             bootstrap = bootstrap.serverChannelOption(.socketOption(.so_reuseaddr), value: 1).keepingAlive()
         }
         bootstrap = bootstrap.pausingWhenLowOnDescriptors(counting: metrics.acceptPauses) { channel in
-            guard let host = hosts.first(where: { $0.eventLoop === channel.eventLoop })?.value else {
+            guard let delegate = delegates.first(where: { $0.eventLoop === channel.eventLoop })?.value else {
                 throw ChannelError.ioOnClosedChannel
             }
             let source = channel.peerCredentials.map { "pid \($0.pid)" } ?? channel.remoteAddress?.shortText ?? "unknown"
             guard connections.admit(channel, limit: Self.connectionLimit) else {
                 let error = ConnectError(503, "the egress listener has reached its limit of \(Self.connectionLimit) connections")
-                host.rejected(error, source: source)
+                delegate.rejected(error, source: source)
                 throw error
             }
             try StreamOptions.apply(
-                to: channel, StreamReadAllocator(pool: host.environment.pool, sizing: host.environment.sizing))
+                to: channel, StreamReadAllocator(pool: delegate.environment.pool, sizing: delegate.environment.sizing))
             if case .certificates(let tls, _) = access { try tls.addHandlers(to: channel.pipeline.syncOperations) }
-            try channel.pipeline.syncOperations.addHandler(ConnectHandler(source: source, access: access, host: host))
+            try channel.pipeline.syncOperations.addHandler(ConnectHandler(source: source, access: access, delegate: delegate))
         }
         return ConnectListener(channel: try await bind(bootstrap).get())
     }

@@ -4,7 +4,7 @@ import NIOTLS
 import TunnelWire
 
 /// Provides sessions for authenticated clients. One per event loop, bound to it.
-package protocol LinkHost: AnyObject {
+package protocol ClientSessionProvider: AnyObject {
     /// Finds the session that the peer wants to resume, or creates one.
     func session(for peer: AuthenticatedPeer) -> SessionDecision
 }
@@ -24,15 +24,15 @@ struct AcceptorSetup {
     var observer: any HandshakeObserver
     var metrics: TransportMetrics
     var keys: (any DialerKeys)?
-    var enrolment: (any EnrolmentHost)?
+    var enrolment: (any EnrolmentResponder)?
 }
 
 /// What the event loop selected by the ClientHello serves.
 enum AcceptorPlace {
     /// Sessions of clients and peers. The loop's index and the loop count are for checking a client's placement.
-    case loop(index: Int, count: Int, clients: any LinkHost, peers: (any PeerHost)?)
+    case loop(index: Int, count: Int, clients: any ClientSessionProvider, peers: (any PeerSessionProvider)?)
     /// Control links of peers.
-    case control(any ControlHost, PeerPace)
+    case control(any ControlLinkReceiver, PeerPace)
 }
 
 /// Drives the acceptor's handshake on one connection, then replaces itself with a `LinkHandler`.
@@ -113,8 +113,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     private func welcome(_ context: ChannelHandlerContext, _ peer: AuthenticatedPeer) throws {
         switch self.setup.place {
         case _ where peer.hello.isRequestLink: try self.serveRequest(of: peer, context)
-        case .control(let host, let pace) where peer.hello.isControlLink:
-            try self.hand(over: peer, to: host, pace, context)
+        case .control(let receiver, let pace) where peer.hello.isControlLink:
+            try self.hand(over: peer, to: receiver, pace, context)
         case .loop(_, _, _, let peers?) where peer.hello.role == .server && !peer.hello.isControlLink:
             try self.carry(peers.session(for: peer), of: peer, context)
         case .loop(let index, let count, let clients, _) where peer.hello.role == .client:
@@ -167,14 +167,14 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     private func hand(
-        over peer: AuthenticatedPeer, to host: any ControlHost, _ pace: PeerPace, _ context: ChannelHandlerContext
+        over peer: AuthenticatedPeer, to receiver: any ControlLinkReceiver, _ pace: PeerPace, _ context: ChannelHandlerContext
     ) throws {
         guard let handler = try self.becomeLink(context, .withoutSession, nil) else { return }
         let link = PeerLink(
             handler, peer: peer.hello, isDialed: false, eventLoop: context.eventLoop, pace: pace,
             unread: self.decoder.takeUnread())
         self.setup.metrics.handshakes.increment()
-        host.control(link: link, from: peer)
+        receiver.control(link: link, from: peer)
         link.closeUnlessStarted()
         context.pipeline.syncOperations.removeHandler(self, promise: nil)
     }

@@ -18,39 +18,39 @@ package struct LinkCredentials: Sendable {
     }
 }
 
-/// Accepts and authenticates links, and passes each to the host on the event loop that owns its session.
+/// Accepts and authenticates links, and passes each to the provider on the event loop that owns its session.
 package final class LinkServer: Sendable {
     let gate: HandshakeGate
     let loops: [any EventLoop]
     /// The handshake timeout.
     let handshakeLimit: TimeAmount
     private let party: NIOLockedValueBox<LocalParty>
-    private let hosts: [NIOLoopBound<any LinkHost>]
+    private let providers: [NIOLoopBound<any ClientSessionProvider>]
     private let peers: PeerAcceptor?
     private let keys: (any DialerKeys)?
-    private let enrolment: (any EnrolmentHost)?
+    private let enrolment: (any EnrolmentResponder)?
     private let observer: any HandshakeObserver
     let metrics: TransportMetrics
     private let credentials: NIOLockedValueBox<LinkCredentials>
 
     /// - Parameters:
-    ///   - hosts: one for each event loop, in the order of `loops`.
+    ///   - providers: one for each event loop, in the order of `loops`.
     ///   - peers: receives the links of peers, if the credentials allow any.
     package init(
         party: LocalParty, credentials: LinkCredentials, gate: HandshakeGate, loops: [any EventLoop],
-        hosts: [NIOLoopBound<any LinkHost>], observer: any HandshakeObserver, metrics: TransportMetrics,
+        providers: [NIOLoopBound<any ClientSessionProvider>], observer: any HandshakeObserver, metrics: TransportMetrics,
         handshakeLimit: TimeAmount = HandshakeDeadline.standard, peers: PeerAcceptor? = nil, keys: (any DialerKeys)? = nil,
-        enrolment: (any EnrolmentHost)? = nil
+        enrolment: (any EnrolmentResponder)? = nil
     ) {
         self.keys = keys
         self.enrolment = enrolment
         self.party = NIOLockedValueBox(party)
-        assert(peers.map { $0.hosts.count == loops.count } ?? true, "one host of peers for each event loop")
+        assert(peers.map { $0.providers.count == loops.count } ?? true, "one host of peers for each event loop")
         self.peers = peers
         self.credentials = NIOLockedValueBox(credentials)
         self.gate = gate
         self.loops = loops
-        self.hosts = hosts
+        self.providers = providers
         self.observer = observer
         self.metrics = metrics
         self.handshakeLimit = handshakeLimit
@@ -94,7 +94,7 @@ package final class LinkServer: Sendable {
     /// The data session with the peer that a link is for; nil to serve it here. A link is forwarded once at most.
     func forwarder(for clientHello: ClientHello, on channel: any Channel) -> SessionDriver? {
         guard let server = clientHello.hint?.server, channel.linkOrigin.carrier != .peer else { return nil }
-        return self.peers?.hosts.first { $0.eventLoop === channel.eventLoop }?.value.session(forwardingTo: server)
+        return self.peers?.providers.first { $0.eventLoop === channel.eventLoop }?.value.session(forwardingTo: server)
     }
 
     func eventLoop(of home: Home) -> any EventLoop {
@@ -109,8 +109,8 @@ package final class LinkServer: Sendable {
         switch home {
         case .loop(let index):
             .loop(
-                index: index, count: self.loops.count, clients: self.hosts[index].value,
-                peers: self.peers?.hosts[index].value)
+                index: index, count: self.loops.count, clients: self.providers[index].value,
+                peers: self.peers?.providers[index].value)
         case .control(let peers): .control(peers.control.value, peers.pace)
         }
     }

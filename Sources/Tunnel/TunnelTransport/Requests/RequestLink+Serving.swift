@@ -5,7 +5,7 @@ import TunnelWire
 extension RequestLink {
     /// Answers the request of an authenticated dialer, and closes the link.
     static func serve(
-        _ link: LinkHandler, unread: ByteBuffer, of peer: AuthenticatedPeer, by host: (any EnrolmentHost)?,
+        _ link: LinkHandler, unread: ByteBuffer, of peer: AuthenticatedPeer, by responder: (any EnrolmentResponder)?,
         on eventLoop: any EventLoop
     ) {
         FrameWaiter<LinkRequest>.wait(on: link, unread: unread, timeout: HandshakeDeadline.standard, eventLoop: eventLoop) {
@@ -13,7 +13,7 @@ extension RequestLink {
             switch result {
             case .failure(let error): link.close(error.closeFrame)
             case .success(let request):
-                let answer = eventLoop.makeFutureWithTask { await Self.answer(request, from: peer, by: host) }
+                let answer = eventLoop.makeFutureWithTask { await Self.answer(request, from: peer, by: responder) }
                 answer.assumeIsolated().whenSuccess { frame in
                     link.write(frame)
                     link.flush()
@@ -25,7 +25,7 @@ extension RequestLink {
 
     /// RESPONSE or CLOSE.
     private static func answer(
-        _ request: LinkRequest, from peer: AuthenticatedPeer, by host: (any EnrolmentHost)?
+        _ request: LinkRequest, from peer: AuthenticatedPeer, by responder: (any EnrolmentResponder)?
     ) async -> ByteBuffer {
         guard request.kind != .probe else {
             var body = ByteBuffer(integer: Timestamp.now().milliseconds)
@@ -33,7 +33,7 @@ extension RequestLink {
             return LinkResponse(body: body).frame()
         }
         do {
-            return try await host?.respond(to: request, from: peer).frame()
+            return try await responder?.respond(to: request, from: peer).frame()
                 ?? Close(.forbidden, "this server has no enrolment").frame()
         } catch {
             return Close(error.isTemporary ? .busy : .forbidden, error.reason).frame()

@@ -14,7 +14,7 @@ extension DialerKeys {
 }
 
 /// Answers the requests that change the cluster's credentials. Called from any thread.
-package protocol EnrolmentHost: Sendable {
+package protocol EnrolmentResponder: Sendable {
     /// Throws a `RequestRefusal` for the dialer to see.
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse
 }
