@@ -131,9 +131,8 @@ final class PeerEnd: Sendable {
                 secrets: secrets.map { try Token($0) }, distinctFrom: [clientToken],
                 acceptsCertificates: options.acceptsCertificates, using: &rng)
         }
-        var (peerHosts, clientHosts): ([NIOLoopBound<any PeerSessionProvider>], [NIOLoopBound<any ClientSessionProvider>]) = (
-            [], []
-        )
+        var peerHosts: [NIOLoopBound<any PeerSessionProvider>] = []
+        var clientHosts: [NIOLoopBound<any ClientSessionProvider>] = []
         for host in peers {
             peerHosts.append(
                 try await host.eventLoop.run { NIOLoopBound(host.value as any PeerSessionProvider, eventLoop: host.eventLoop) })

@@ -31,7 +31,8 @@ package struct HealthSettings: Sendable, Equatable {
         case off = "none"
     }
 
-    /// Default: tcp where `health` is written, else passive. Servers such as MariaDB block a machine that connects and says nothing.
+    /// Default: tcp where `health` is written, else passive. Servers such as MariaDB block a machine that connects and says
+    /// nothing.
     package var kind = Kind.passive
     /// The HTTP request path.
     package var path = "/"

@@ -10,7 +10,8 @@ package struct NodeAssignment: Sendable, Equatable {
         case controller(Controller)
         /// A Node beside the controllers. Its address is its InternalIP, and its device leads only to the workers.
         case ordinaryNode(fallbacks: [IPAddress])
-        /// A machine that reaches the other Nodes through the device. It knows what each of `nonWorkers` admits besides `clusterPorts`.
+        /// A machine that reaches the other Nodes through the device. It knows what each of `nonWorkers` admits besides
+        /// `clusterPorts`.
         case worker(portsByNode: [IPAddress: Set<PortRange>])
     }
 

@@ -13,9 +13,9 @@ package struct NodePlan: Sendable {
     let roles: InterfaceRoles
     /// `node_cidr`; behind a proxy with fake IPs, only the part that is in use.
     let claimedRanges: [CIDR]
-    /// The assignment's `nonWorkers` without virtual Nodes, such as virtual-kubelet's. A Node counts as virtual if a route to pods
-    /// covers its InternalIP, as `10.42.0.0/24 dev cni0` covers 10.42.0.9. A real Node at such an address gets no route into the
-    /// tunnel, unless it is a controller.
+    /// The assignment's `nonWorkers` without virtual Nodes, such as virtual-kubelet's. A Node counts as virtual if a route to
+    /// pods covers its InternalIP, as `10.42.0.0/24 dev cni0` covers 10.42.0.9. A real Node at such an address gets no route into
+    /// the tunnel, unless it is a controller.
     let machines: [IPAddress]
     /// The machine's own addresses and its gateways.
     let localAddresses: Set<IPAddress>

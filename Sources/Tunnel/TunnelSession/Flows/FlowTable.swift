@@ -34,7 +34,8 @@ struct FlowTable: Sendable {
     var count: Int { self.entries.count }
     var ids: [StreamID] { self.entries.keys.sorted() }
 
-    /// Whether this end may open a flow for `source`. One address gets half of the window, so that its flood leaves room for others.
+    /// Whether this end may open a flow for `source`. One address gets half of the window, so that its flood leaves room for
+    /// others.
     func mayOpen(source: String) -> Bool {
         self.unansweredCount < Self.window && self.unanswered[Self.host(of: source), default: 0] < Self.window / 2
     }
@@ -82,8 +83,8 @@ struct FlowTable: Sendable {
 
     /// The flows that make room for new ones: a sixteenth at a time, which spreads the cost of sorting.
     ///
-    /// Victims come from the end that opened more flows, and there from the addresses with the most flows, least recently used first.
-    /// A flood of new flows thus displaces its own.
+    /// Victims come from the end that opened more flows, and there from the addresses with the most flows, least recently used
+    /// first. A flood of new flows thus displaces its own.
     func victims() -> [StreamID] {
         let isOwn = self.entries.values.count(where: \.isOwn) * 2 > self.count
         let newestFirst = self.entries.filter { $1.isOwn == isOwn }.sorted {
