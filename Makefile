@@ -46,7 +46,7 @@ demo-kubernetes:  ## workers behind NAT join a kubeadm cluster on this machine, 
 	@scripts/build --debug gotunnelctl
 	@GOTUNNEL_PROGRAMS=.build/debug scripts/as-root cluster/lab/demo
 
-test:  ## lint, unit and main integration tests, and a short path through each part (docs/testing.md)
+test:  ## lint, unit and main integration tests, and a short path through each part (docs/development/testing.md)
 	@scripts/setup test
 	@scripts/test
 

@@ -2,7 +2,7 @@
 import PackageDescription
 
 /// `make` installs Swift 6.2, whose type checker gives up on expressions that 6.3 accepts. With this option, 6.3 solves them in
-/// the old way, so every debug build finds them (docs/testing.md#the-oldest-compiler).
+/// the old way, so every debug build finds them (docs/development/testing.md#the-oldest-compiler).
 #if compiler(>=6.3) && !compiler(>=6.4)
 let oldTypeChecker: [String] = ["-Xfrontend", "-enable-constraint-solver-performance-hacks"]
 #else
@@ -22,7 +22,7 @@ let strict: [SwiftSetting] = [
     .define("FAULTS", .when(configuration: .debug)), .unsafeFlags(oldTypeChecker, .when(configuration: .debug)),
 ]
 
-/// These modules do no work per byte or frame, so release builds optimise them for size (docs/install.md#size).
+/// These modules do no work per byte or frame, so release builds optimise them for size (docs/tasks/install.md#size).
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
     "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery", "Settings",

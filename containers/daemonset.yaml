@@ -1,5 +1,5 @@
 # A client on every node, each of which makes its node's SSH port reachable at a port that the servers pick. Needs secret.yaml,
-# with a token for the names node-*. Adapt the image, server_addrs and exposures. See docs/containers.md.
+# with a token for the names node-*. Adapt the image, server_addrs and exposures. See docs/tasks/containers.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,5 +1,5 @@
 # One client that makes a Service of this cluster reachable at a port of the servers. Needs secret.yaml.
-# Adapt the image, name, server_addrs and exposures. See docs/containers.md.
+# Adapt the image, name, server_addrs and exposures. See docs/tasks/containers.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

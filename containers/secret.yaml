@@ -1,4 +1,4 @@
-# The client's token, for deployment.yaml or daemonset.yaml. docs/containers.md says where to get one.
+# The client's token, for deployment.yaml or daemonset.yaml. docs/tasks/containers.md says where to get one.
 apiVersion: v1
 kind: Secret
 metadata:

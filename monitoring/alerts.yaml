@@ -1,5 +1,5 @@
 # Prometheus alert rules. They take the servers and clients of one `job` as one cluster.
-# docs/operations.md says what to do about each alert.
+# docs/reference/operations.md says what to do about each alert.
 groups:
   - name: gotunnel
     rules:

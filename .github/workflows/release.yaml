@@ -52,5 +52,5 @@ jobs:
           if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then
             gh release upload "$GITHUB_REF_NAME" --clobber ./*
           else
-            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md and docs/install.md." ./*
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md and docs/tasks/install.md." ./*
           fi

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Identity
 
-/// The test vector of `docs/protocol.md`, section 5.4: complete HELLO encodings, for a new session and for a resume.
+/// The test vector of `docs/development/protocol.md`, section 5.4: complete HELLO encodings, for a new session and for a resume.
 ///
 /// The expected values were computed with Python's `hmac` and `hashlib` from the document's text alone:
 ///
@@ -87,7 +87,7 @@ import Testing
     /// The document shows the values that are computed here.
     @Test func documentShowsTheseValues() throws {
         let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        let document = String(decoding: try Data(contentsOf: root.appending(path: "docs/protocol.md")), as: UTF8.self)
+        let document = String(decoding: try Data(contentsOf: root.appending(path: "docs/development/protocol.md")), as: UTF8.self)
             .filter { !$0.isWhitespace }
         let secret = try #require(SessionSecret((0..<32).map { 0xE0 + UInt8($0) }))
         var values = [Hex.text(self.begin.dialerHello), Hex.text(self.begin.acceptorHello)]
@@ -98,6 +98,6 @@ import Testing
             values.append(Hex.text(self.resuming.proof(for: side, key: self.key).bytes))
             values.append(Hex.text(self.resuming.resumeProof(for: side, secret: secret).bytes))
         }
-        for value in values { #expect(document.contains(value), "docs/protocol.md lacks \(value)") }
+        for value in values { #expect(document.contains(value), "docs/development/protocol.md lacks \(value)") }
     }
 }

@@ -1,4 +1,4 @@
-"""The options, markers and fixtures that all system tests share. docs/testing.md describes them."""
+"""The options, markers and fixtures that all system tests share. docs/development/testing.md describes them."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""The suites. docs/testing.md says what each one checks."""
+"""The suites. docs/development/testing.md says what each one checks."""
 
 import os
 import shlex

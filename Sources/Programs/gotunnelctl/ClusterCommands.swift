@@ -117,7 +117,7 @@ struct ClusterCommands: AsyncParsableCommand {
             discussion: """
                 Only the voters get the new secret. Streams go on, and invitations for controllers are cancelled. Run it once, \
                 on any voter; it is safe to repeat. A compromised server also knew the workers' keys: see \
-                /usr/share/doc/gotunnel/docs/credentials.md.
+                /usr/share/doc/gotunnel/docs/tasks/credentials.md.
                 """)
 
         @OptionGroup var connection: Connection

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The files in `Tests/Golden`, which the released programs wrote (see "Compatibility" in docs/testing.md).
+/// The files in `Tests/Golden`, which the released programs wrote (see "Compatibility" in docs/development/testing.md).
 enum Golden {
     /// Each has a directory.
     static let releases = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"]

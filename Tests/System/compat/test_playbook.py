@@ -1,4 +1,4 @@
-"""The upgrade playbook of docs/automation.md, with real Ansible, apt and nginx, on six machines with the latest release."""
+"""The upgrade playbook of docs/tasks/automation.md, with real Ansible, apt and nginx, on six machines with the latest release."""
 
 import re
 from contextlib import contextmanager
@@ -73,8 +73,8 @@ class Cluster:
             machine.run("sh", "-ec", """
                 cd /etc/apt; rm -rf sources.list sources.list.d/* apt.conf apt.conf.d/* /var/lib/apt/lists/*
                 mkdir -p /var/cache/apt/archives/partial /var/log/apt; echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/unsafe-io""")
-        c1.path(f"{HOME}/hosts").write_text(code_block("docs/automation.md", "inventory"))
-        c1.path(f"{HOME}/upgrade.yaml").write_text(code_block("docs/automation.md", "upgrade playbook"))
+        c1.path(f"{HOME}/hosts").write_text(code_block("docs/tasks/automation.md", "inventory"))
+        c1.path(f"{HOME}/upgrade.yaml").write_text(code_block("docs/tasks/automation.md", "upgrade playbook"))
         c1.path(f"{HOME}/gotunnel.sources").write_text(sources.read_text())
 
     def play(self, version, *options):

@@ -1,4 +1,4 @@
-"""The user data of docs/automation.md at a first boot, with real cloud-init. The controller is a sandbox on the host."""
+"""The user data of docs/tasks/automation.md at a first boot, with real cloud-init. The controller is a sandbox on the host."""
 
 import json
 import re
@@ -42,7 +42,7 @@ def controller(network, debs):
 
 @pytest.fixture
 def invitation(controller):
-    return re.search(r"gtj1_[\w-]+", controller.run(*shlex.split(code_block("docs/automation.md", "pool invitation"))))[0]
+    return re.search(r"gtj1_[\w-]+", controller.run(*shlex.split(code_block("docs/tasks/automation.md", "pool invitation"))))[0]
 
 
 @pytest.fixture
@@ -53,7 +53,7 @@ def boot(network, debs, directory, invitation):
         seed.mkdir()
         (seed / "meta-data").write_text(f"instance-id: first\nlocal-hostname: {NAME}\n")
         (seed / "vendor-data").write_text(VENDOR_DATA)
-        (seed / "user-data").write_text(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
+        (seed / "user-data").write_text(code_block("docs/tasks/automation.md", "cloud-init").replace("gtj1_...", invitation))
         guest = Guest("w1", "trixie", make_disk(debs, directory / "files.img"), *network, seed=seed)
         stack.callback(guest.hang_up)
         guest.wait_for_boot()

@@ -1,4 +1,4 @@
-"""Compares what gotunnel has changed on a host with the table in docs/hosts.md."""
+"""Compares what gotunnel has changed on a host with the table in docs/reference/hosts.md."""
 
 import json
 import re
@@ -23,7 +23,7 @@ class Item(NamedTuple):
 
 def named_in_the_manual():
     """The kind of each row, with each name in its second column."""
-    page = (SOURCES / "docs/hosts.md").read_text()
+    page = (SOURCES / "docs/reference/hosts.md").read_text()
     (table,) = re.findall(r"<!-- host changes -->\n((?:\|.*\n)+)", page)
     rows = [row.split("|")[1:3] for row in table.splitlines()[2:]]
     return {(kind.strip(), name) for kind, names in rows for name in re.findall("`(.+?)`", names)}

@@ -156,7 +156,7 @@ class Journey:
     def assert_the_manual_names_every_change(self):
         for name, changes in self.changes.items():
             unnamed = "\n".join(map(str, changes.unnamed(self.world[name].root)))
-            assert not unnamed, f"the table in docs/hosts.md lacks these changes to {name}:\n{unnamed}"
+            assert not unnamed, f"the table in docs/reference/hosts.md lacks these changes to {name}:\n{unnamed}"
 
     def kill(self):
         for host in self.site.disturbed:

@@ -25,7 +25,7 @@ def prepare(lab):
     role = "--clusterrole=system:kubelet-api-admin"
     kubectl("create", "clusterrolebinding", "scraper", role, "--serviceaccount=default:default")
     if lab.ordinary_node:
-        shell(ORDINARY_NODE, manual.code_block("docs/node-network.md", "ordinary Node"))
+        shell(ORDINARY_NODE, manual.code_block("docs/reference/node-network.md", "ordinary Node"))
     lab.cni.reconcile()
     probes.start(probes.all_probes(lab))
     workloads.create_services(lab)

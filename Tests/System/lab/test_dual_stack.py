@@ -48,7 +48,7 @@ def test_pods_reach_each_other_directly_and_by_cluster_ip(version):
 
 @pytest.fixture
 def restored_path_mtus():
-    """Large datagrams to NodePorts lower the path MTUs between Nodes until the overlay cannot carry IPv6 (docs/ipv6.md)."""
+    """Large datagrams to NodePorts lower the path MTUs between Nodes until the overlay cannot carry IPv6 (docs/tasks/ipv6.md)."""
     yield
     for node in NODES:
         run(node, "ip", "-6", "route", "flush", "cache", "table", "all")

@@ -22,4 +22,4 @@ def test_alert_has_a_case(alert):
 
 @pytest.mark.parametrize("alert", ALERTS)
 def test_alert_has_a_paragraph_in_the_manual(alert):
-    assert alert in re.findall(r"\*\*(\w+)\.\*\*", (ROOT / "docs/operations.md").read_text())
+    assert alert in re.findall(r"\*\*(\w+)\.\*\*", (ROOT / "docs/reference/operations.md").read_text())

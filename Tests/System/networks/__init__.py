@@ -1,1 +1,1 @@
-"""The examples of docs/networks.md with real fronts and proxies, in namespaces of their own."""
+"""The examples of docs/tasks/networks.md with real fronts and proxies, in namespaces of their own."""

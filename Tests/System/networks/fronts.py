@@ -1,4 +1,4 @@
-"""The network of docs/networks.md on a loopback interface, with its servers, client and fronts."""
+"""The network of docs/tasks/networks.md on a loopback interface, with its servers, client and fronts."""
 
 import re
 from pathlib import Path
@@ -27,8 +27,8 @@ URL = f"wss://{FRONT_NAME}/gotunnel"
 
 def example(marker):
     """The code block after `<!-- example: MARKER -->` in the manual."""
-    blocks = re.findall(rf"(?s)<!-- example: {marker} -->\n```\w*\n(.*?)```", (ROOT / "docs/networks.md").read_text())
-    assert len(blocks) == 1, f"docs/networks.md has {len(blocks)} examples '{marker}'"
+    blocks = re.findall(rf"(?s)<!-- example: {marker} -->\n```\w*\n(.*?)```", (ROOT / "docs/tasks/networks.md").read_text())
+    assert len(blocks) == 1, f"docs/tasks/networks.md has {len(blocks)} examples '{marker}'"
     return blocks[0]
 
 

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("haproxy", "openssl", "ip")]
 
 
 def client_hello(meant_for):
-    """With the hint of docs/protocol.md, in which a server is the FNV-1a hash of its name."""
+    """With the hint of docs/development/protocol.md, in which a server is the FNV-1a hash of its name."""
     digest = reduce(lambda value, byte: (value ^ byte) * 0x100000001B3 % 2**64, meant_for.encode(), 0xCBF29CE484222325)
     outgoing, context = ssl.MemoryBIO(), ssl.create_default_context()
     context.set_alpn_protocols(["gotunnel/1", f"gotunnel-hint/0/{digest:x}"])

@@ -1,4 +1,4 @@
-"""The commands of docs/topologies.md."""
+"""The commands of docs/tasks/topologies.md."""
 
 import re
 import shlex
@@ -27,7 +27,7 @@ def follow_manual(world, marker):
         return world.must(machine.name, *words)
 
     terminal = Terminal(enter)
-    for host, line in re.findall(r"(?m)^(\w+)# (.*)$", code_block("docs/topologies.md", marker)):
+    for host, line in re.findall(r"(?m)^(\w+)# (.*)$", code_block("docs/tasks/topologies.md", marker)):
         terminal.enter(host, line)
 
 

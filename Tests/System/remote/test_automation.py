@@ -1,4 +1,4 @@
-"""The examples of docs/automation.md."""
+"""The examples of docs/tasks/automation.md."""
 
 import re
 
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("ssh", "sshd", "sudo", "ansibl
 
 @pytest.mark.long
 def test_the_playbook_changes_nothing_the_second_time(fleet):
-    fleet.c1.path(f"{HOME}/gotunnel.yaml").write_text(code_block("docs/automation.md", "playbook"))
+    fleet.c1.path(f"{HOME}/gotunnel.yaml").write_text(code_block("docs/tasks/automation.md", "playbook"))
 
     def changes(worker):
         hosts = f"[controllers]\nc1 ansible_host={ADDRESSES['c1']}\n[workers]\nw1 {worker}\n"
@@ -32,7 +32,7 @@ def test_the_playbook_changes_nothing_the_second_time(fleet):
 def test_the_commands_for_cloud_init(fleet):
     def run_commands(invitation):
         """Like cloud-init, without sh -e. The suite `guest` runs the real one."""
-        snippet = yaml.safe_load(code_block("docs/automation.md", "cloud-init").replace("gtj1_...", invitation))
+        snippet = yaml.safe_load(code_block("docs/tasks/automation.md", "cloud-init").replace("gtj1_...", invitation))
         return fleet.w1.attempt("sh", "-c", "\n".join([*snippet["runcmd"], "echo the operator has added a command"]), timeout=90)
 
     fleet.c1.ctl("init", "--advertise", ADDRESSES["c1"])

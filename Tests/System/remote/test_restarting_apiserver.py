@@ -1,4 +1,4 @@
-"""The playbooks and the user data of docs/automation.md in a Kubernetes cluster whose apiserver, a stand-in, restarts.
+"""The playbooks and the user data of docs/tasks/automation.md in a Kubernetes cluster whose apiserver, a stand-in, restarts.
 
 They are the same as those of 0.6.0 and 0.7.0, which operators have copied. If one changes, keep its released text here.
 """
@@ -32,7 +32,7 @@ case "$*" in *"config view"*) ;; *) curl -ksS -o /dev/null --noproxy '*' https:/
 
 
 def released(name):
-    text = code_block("docs/automation.md", name)
+    text = code_block("docs/tasks/automation.md", name)
     assert hashlib.sha256(text.encode()).hexdigest().startswith(RELEASED[name]), f"the {name} is no longer the released one"
     return text
 

@@ -27,7 +27,7 @@ def test_each_suite_has_one_tier():
 
 
 def test_the_manual_lists_each_suite_under_its_tier():
-    manual = (ROOT / "docs/testing.md").read_text()
+    manual = (ROOT / "docs/development/testing.md").read_text()
     for tier, heading in HEADINGS.items():
         section = manual.split(f"\n### {heading}\n")[1].split("\n#")[0]
         assert set(re.findall(r"(?m)^\| `([\w-]+)` \|", section)) == {suite.name for suite in suites.TIERS[tier]}, heading

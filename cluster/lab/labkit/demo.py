@@ -79,4 +79,4 @@ def main() -> None:
                 take_down()
     except LabError as error:
         sys.exit(f"cluster/lab/demo: {error}")
-    _say("The lab is down again. The steps are in docs/node-network.md.")
+    _say("The lab is down again. The steps are in docs/reference/node-network.md.")

@@ -1,4 +1,4 @@
-// Reads the admin API. docs/admin-api.md describes the types; only the keys that the page shows are listed here.
+// Reads the admin API. docs/reference/admin-api.md describes the types; only the keys that the page shows are listed here.
 
 /**
  * @typedef {{subject?: string, message: string}} Finding

@@ -4,7 +4,7 @@ import Glibc
 package enum TLSProviderName: String, Sendable, CaseIterable {
     case boringssl, openssl
 
-    /// OpenSSL 3.0 is slower, and has no post-quantum key exchange (docs/tls.md).
+    /// OpenSSL 3.0 is slower, and has no post-quantum key exchange (docs/reference/tls.md).
     private static let preferred = TLSProviderName.boringssl
 
     package static let `default`: TLSProviderName = {

@@ -94,7 +94,7 @@ final class SecretRotation: Sendable {
                 await self.access.use(self.settings.current, try old.using(rotated))
                 self.logger.error(
                     "the cluster secret was retired by a rotation, and is no longer used",
-                    metadata: ["mend": "unless a peer hands out the new one, see \"Lost data\" in docs/etcd.md"])
+                    metadata: ["mend": "unless a peer hands out the new one, see \"Lost data\" in docs/tasks/etcd.md"])
                 // If this fails, the next start finds the same record.
                 try await DiskAccess.run { try rotated.save(directory: self.settings.current.stateDirectory) }
             }

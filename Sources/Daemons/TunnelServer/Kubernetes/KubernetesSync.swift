@@ -71,7 +71,7 @@ struct KubernetesSync: Sendable {
                 "suppressed": "\(suppressed)",
             ]
             if error.status == 401 { metadata["mend"] = "renew the credentials in server.kubernetes.kubeconfig" }
-            if error.status == 403 { metadata["mend"] = "apply rbac.yaml, see docs/kubernetes.md" }
+            if error.status == 403 { metadata["mend"] = "apply rbac.yaml, see docs/reference/kubernetes.md" }
             self.logger.warning("cannot list or watch Kubernetes; the last view stays in use", metadata: metadata)
         }
     }

@@ -99,7 +99,7 @@ extension ExposureRequest {
         let isLocal: Bool = addresses.values.allSatisfy { IPAddress($0)?.isLoopback ?? false }
         return "It listens on \(places.joined(separator: " and "))."
             + (isLocal
-                ? " To open it to other machines, see bind and allow_from in /usr/share/doc/gotunnel/docs/ports.md."
+                ? " To open it to other machines, see bind and allow_from in /usr/share/doc/gotunnel/docs/reference/ports.md."
                 : " gotunnel opens no firewall for it; sudo gotunnelctl doctor on each controller checks its rules.")
     }
 }

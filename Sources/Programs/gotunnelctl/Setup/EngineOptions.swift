@@ -7,7 +7,7 @@ struct EngineOptions: ParsableArguments {
     static let etcdWarning = """
         Warning: every controller gets these etcd credentials. A certificate for Kubernetes' own etcd can read and change every \
         Secret of the cluster. Use a separate etcd, or a user whose role is limited to the prefix: see \
-        /usr/share/doc/gotunnel/docs/etcd.md.
+        /usr/share/doc/gotunnel/docs/tasks/etcd.md.
         """
 
     @Option(help: "What elects the leader and stores ports and workers; by default embedded, which needs nothing else.")

@@ -28,7 +28,7 @@ struct WorkloadDiagnosis {
                 .workloads, .fault, about: "pod \(address)",
                 "its address is in no Node's podCIDR, so the pod network does not route it: the CNI"
                     + "\(self.neighbours.cni.map { " (\($0))" } ?? "") has address pools of its own",
-                remedy: "move to the node network (docs/node-network.md), or make it use host-local IPAM")
+                remedy: "move to the node network (docs/reference/node-network.md), or make it use host-local IPAM")
         }
         let attempts = [
             ("the apiserver", facts.apiserver), ("cluster DNS", facts.dns), ("a pod across the tunnel", facts.remote),
@@ -85,7 +85,7 @@ struct WorkloadDiagnosis {
             return "the CNI's overlay carries this: see the check nodes here and on the other Node, then NetworkPolicies"
         }
         if let cni = self.neighbours.cni, cni.contains("cilium") {
-            return "the CNI (\(cni)) can bypass netfilter with eBPF: see docs/hosts.md"
+            return "the CNI (\(cni)) can bypass netfilter with eBPF: see docs/reference/hosts.md"
         }
         return "check that port, NetworkPolicies, kube-proxy, and doctor on the other Node"
     }

@@ -51,7 +51,7 @@ struct CNISteps: Sendable {
         guard let cni = try? await self.recognise().cni, cni.hasOverlay else { return [] }
         return [
             "\(cni.name) has an overlay, so --node-network is the recommended mode. Without it the apiserver is restarted, and "
-                + "pods on workers cannot reach pods in other networks; see \"Choose a mode\" in docs/kubernetes.md."
+                + "pods on workers cannot reach pods in other networks; see \"Choose a mode\" in docs/reference/kubernetes.md."
         ]
     }
 

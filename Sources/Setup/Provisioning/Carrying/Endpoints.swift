@@ -22,7 +22,7 @@ package enum Endpoint {
             let advice: String =
                 transport == "tcp"
                 ? "write \(PrintableText.clean(port, limit: 80))"
-                : "UDP needs protocol: udp in the configuration file; see /usr/share/doc/gotunnel/docs/ports.md"
+                : "UDP needs protocol: udp in the configuration file; see /usr/share/doc/gotunnel/docs/reference/ports.md"
             throw SetupError(.usage, "\(PrintableText.quoted(text)) is not a target: it names a protocol; \(advice)")
         }
         var reason: String = "the path of a socket must be absolute, and at most \(UnixSocket.longestPath) bytes of ASCII"

@@ -35,9 +35,9 @@ package enum HostFirewalls {
             try await firewall.accept(needs)
             if isRemoval { return .done }
             if try await firewall.accepts(needs) { return .done }
-            return .skipped("the rules are not in effect; see docs/hosts.md")
+            return .skipped("the rules are not in effect; see docs/reference/hosts.md")
         } catch {
-            return .skipped("\(error); see docs/hosts.md")
+            return .skipped("\(error); see docs/reference/hosts.md")
         }
     }
 }

@@ -133,7 +133,7 @@ enum ConfigurationText {
     private static func header(_ role: Role, _ machine: Machine) -> String {
         """
         \(signature). Add your own keys here, or in \(machine.baseName(of: role)).d/*.yaml beside this file.
-        # All keys: /usr/share/doc/gotunnel/docs/configuration.md
+        # All keys: /usr/share/doc/gotunnel/docs/reference/configuration.md
         # Apply changes with: gotunnelctl reload --socket \(machine.adminSocket(of: role))
         # $CREDENTIALS_DIRECTORY/secret_NAME is the file secrets/NAME in this directory.
         """

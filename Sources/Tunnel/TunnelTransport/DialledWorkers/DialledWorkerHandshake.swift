@@ -2,7 +2,7 @@ import Identity
 import NIOCore
 import TunnelWire
 
-/// What precedes TLS on a connection that a server has made to a worker. Sans-IO; docs/protocol.md has the messages.
+/// What precedes TLS on a connection that a server has made to a worker. Sans-IO; docs/development/protocol.md has the messages.
 ///
 /// This handshake only keeps strangers from getting a client's HELLO and PROOF. The link's own handshake follows, with the usual
 /// roles.

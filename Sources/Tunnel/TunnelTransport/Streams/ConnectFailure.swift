@@ -77,7 +77,7 @@ package struct ListenFailure: Sendable {
             self.reason = ConnectFailure(error).reason
             self.hint =
                 "a port below 1024 needs CAP_NET_BIND_SERVICE, which the service's sandbox drops: choose a higher port, "
-                + "or see \"Ports below 1024\" in /usr/share/doc/gotunnel/docs/systemd.md"
+                + "or see \"Ports below 1024\" in /usr/share/doc/gotunnel/docs/reference/systemd.md"
             return
         }
         guard let error = error as? IOError, error.errnoCode == EADDRNOTAVAIL else {
