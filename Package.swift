@@ -22,7 +22,7 @@ let strict: [SwiftSetting] = [
     .define("FAULTS", .when(configuration: .debug)), .unsafeFlags(oldTypeChecker, .when(configuration: .debug)),
 ]
 
-/// These modules do no work per byte or frame, so release builds optimise them for size (docs/tasks/install.md#size).
+/// These modules do no work per byte or frame, so release builds optimise them for size (docs/reference/platforms.md#size).
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
     "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery", "Settings",

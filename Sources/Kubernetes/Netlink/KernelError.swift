@@ -11,7 +11,7 @@ package struct KernelError: Error, Equatable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 
     package init(lacking features: [KernelFeature]) {
-        self.description = "this machine's kernel lacks \(features.list); see \"Requirements\" in docs/tasks/install.md"
+        self.description = "this machine's kernel lacks \(features.list); see \"Kernel\" in docs/reference/platforms.md"
         self.lacks = features
     }
 

@@ -130,7 +130,7 @@ package enum Nftables {
         guard code != EPERM else { throw KernelError("change nftables", errno: code) }
         let missing: [KernelFeature] = KernelFeature.missing(among: KernelFeature.allCases.filter { !$0.prerequisites.isEmpty })
         let remedy: String =
-            missing.isEmpty ? "the kernel needs the modules in docs/tasks/install.md" : "the kernel lacks \(missing.list)"
+            missing.isEmpty ? "the kernel needs the modules in docs/reference/platforms.md" : "the kernel lacks \(missing.list)"
         throw KernelError("nftables: \(String(cString: strerror(code))); \(remedy)")
     }
 }

@@ -107,7 +107,7 @@ package final class NodeDevice: Sendable {
         do { try NodeKernel.remove(file) } catch {
             logger.warning(
                 "cannot remove the node network's device and rules",
-                metadata: ["reason": "\(error)", "mend": "see \"Removal\" in docs/reference/node-network.md"])
+                metadata: ["reason": "\(error)", "mend": "see \"Clean up by hand\" in docs/tasks/remove.md"])
         }
     }
 

@@ -55,7 +55,7 @@ package struct PodNetworkSteps: Sendable {
             do {
                 return try marker.removeRules() ? .done : .unchanged
             } catch {
-                return .skipped("\(error); see \"Interception\" in docs/reference/kubernetes.md")
+                return .skipped("\(error); see \"Clean up by hand\" in docs/tasks/remove.md")
             }
         }
         return marker.exists ? [cleanup] : []

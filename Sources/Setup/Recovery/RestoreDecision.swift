@@ -7,7 +7,8 @@ import Provisioning
 import Support
 import TunnelWire
 
-/// Whether a restore goes ahead, and how. Its refusals and cases are the rows of the table in `docs/tasks/backup.md`, in that order. Pure.
+/// Whether a restore goes ahead, and how. Its refusals and cases are the rows of the table in `docs/reference/backups.md`,
+/// in that order. Pure.
 struct RestoreDecision {
     enum Situation: Equatable {
         /// An earlier run has written the state, and this one finishes it.

@@ -39,7 +39,8 @@ extension Integration.Cluster {
             }
         }
 
-        /// Two of three machines are lost for good: the survivor bootstraps the cluster again, as docs/reference/cluster-maintenance.md describes.
+        /// Two of three machines are lost for good: the survivor bootstraps the cluster again, as
+        /// docs/reference/cluster-maintenance.md describes.
         @Test func theSurvivorsBootstrapAgain() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true, isCluster: true)) { group in
                 let first = try await group.agreement(voters: group.servers)

@@ -50,7 +50,8 @@ def test_keepalived_moves_the_address_from_a_dead_server(world, report):
     for name in INTERNAL:
         socket = world.machine(name, "server").root / "run/gotunnel/server.sock"
         file = world.directory / f"keepalived-{name}.conf"
-        file.write_text(code_block("docs/tasks/high-availability.md", "keepalived").replace("/run/gotunnel/server.sock", str(socket)))
+        example = code_block("docs/tasks/high-availability.md", "keepalived")
+        file.write_text(example.replace("/run/gotunnel/server.sock", str(socket)))
         world.children.start(f"keepalived-{name}", [
             *world.launcher(name), "keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", f"--use-file={file}",
             f"--pid={file}.pid", f"--vrrp_pid={file}.vrrp"])

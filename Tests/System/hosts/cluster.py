@@ -160,7 +160,7 @@ class Cluster:
         return [Flow(source, "w1-nas", self.network.w1.lan.machine[4], DATABASE_PORT) for source in ("w1", "w1-pod")]
 
     def _is_exempt(self, flow):
-        """docs/reference/hosts.md exempts what may be a link, a local proxy's connection to a server, or a DNS query for either."""
+        """docs/reference/packet-paths.md exempts possible links, a local proxy's connections to a server, and their DNS."""
         if flow.source != "w1":
             return False
         if flow.port != self.link_port:

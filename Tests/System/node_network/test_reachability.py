@@ -63,7 +63,8 @@ def test_nothing_is_lost(pair):
         pair.join()
         older.send(b"!")
         assert older.recv(1) == b"!"
-    # As docs/reference/node-network.md says of a Node in the LAN: a UDP server on an admitted port answers it from the node address.
+    # As docs/reference/node-network.md says of a Node in the LAN: a UDP server on an admitted port answers it from the
+    # node address.
     assert before.items() - record(pair).items() <= {(("c1", home, TRANSFER_PORT, UDP), "w1") for home in (HOME, HOME_IPV6)}
     for version in 4, 6:
         address, controller = pair.world.node("w1", version), pair.world.node("c1", version)

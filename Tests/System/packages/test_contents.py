@@ -71,6 +71,13 @@ def test_package_has_the_notices_of_all_libraries(common_deb, directory):
     assert missing_notices((directory / "usr/share/doc/gotunnel-common/copyright").read_text()) == []
 
 
+def test_package_has_the_whole_manual(common_deb, directory):
+    run("dpkg-deb", "--extract", common_deb, directory)
+    installed = directory / "usr/share/doc/gotunnel"
+    files = [file.relative_to(ROOT) for file in (ROOT / "docs").rglob("*") if file.is_file()]
+    assert [file for file in files if not (installed / file).is_file()] == []
+
+
 def test_tarball_has_the_notices_of_all_libraries(unpacked):
     files = [unpacked / "share/doc/gotunnel" / name for name in ("NOTICE", "THIRD-PARTY-NOTICES")]
     assert missing_notices("".join(file.read_text() for file in files)) == []

@@ -33,7 +33,8 @@ def test_marked_packets_leave(mark):
 
 @pytest.mark.parametrize("mark", MARKS)
 def test_marked_connections_stay_with_the_host(mark):
-    # gotunnel's own mark on a connection to a Node's address does divert it (docs/reference/hosts.md), and the link is such a connection.
+    # gotunnel's own mark on a connection to a Node's address does divert it (docs/reference/hosts.md), and the link is
+    # such a connection.
     scope = f"ip saddr != {address('c1')}" if mark == 0x1000 else ""
     run("w1", "nft add table inet vpn", "nft add chain inet vpn in { type filter hook prerouting priority -150 ; }",
         f"nft add rule inet vpn in {scope} ct mark set {mark} meta mark set {mark}")

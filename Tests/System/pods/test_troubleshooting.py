@@ -1,4 +1,4 @@
-"""The rows of the troubleshooting table in docs/tasks/pod-network.md: each symptom has its cause, and the remedy ends it."""
+"""The rows of the pod network's table in docs/troubleshooting.md: each symptom has its cause, and the remedy ends it."""
 
 import pytest
 from tunnelkit import kubeapi

@@ -1,4 +1,4 @@
-"""The rows of the troubleshooting table in docs/tasks/egress-selector.md: each status has its cause, and the remedy gives 200."""
+"""The rows of the egress selector's table in docs/troubleshooting.md: each status has its cause, and the remedy gives 200."""
 
 import socket
 

@@ -1,9 +1,21 @@
-"""scripts/check-links."""
+"""scripts/check-links, and the links to the manual."""
+
+import re
+from pathlib import Path
 
 import pytest
-from tunnelkit.commands import attempt
+from tunnelkit.commands import attempt, run
 
 from support import ROOT
+
+# The pages of docs/ that the messages, units and files of 0.1.0 to 0.7.0 name, with the sections that they name.
+RELEASED_PAGES = {
+    "backup.md": ["A reverted snapshot", "A split cluster"], "cluster-maintenance.md": ["Recover from a lost majority"],
+    "configuration.md": [], "containers.md": [], "credentials.md": ["After a controller was compromised"],
+    "egress-selector.md": ["Without kubeadm"], "etcd.md": ["Lost data"], "hosts.md": [], "install.md": [],
+    "kubernetes.md": ["Choose a mode", "Interception", "Without kubeadm"], "node-network.md": ["Ordinary Nodes", "Removal"],
+    "operations.md": [], "pod-network.md": ["Troubleshooting"], "ports.md": [], "systemd.md": ["Ports below 1024"], "tls.md": [],
+}
 
 
 @pytest.mark.parametrize(("link", "problem"), [
@@ -17,3 +29,50 @@ def test_a_link_needs_its_file_and_heading(directory, link, problem):
     result = attempt(ROOT / "scripts/check-links", page)
     assert result.returncode == bool(problem)
     assert result.stderr == (f"{page}:2: error: {link}: {problem}\n" if problem else "")
+
+
+@pytest.mark.parametrize(("mention", "problem"), [
+    (r'"see \"Use it\" in docs/tasks/b.md"', None), ("Documentation=file:@DOCDIR@/docs/tasks/b.md#use-it", None),
+    ("# docs/c.md has more", "no such file"), ("docs/tasks/b.md#other", "no such heading"),
+    (r'"see \"Other\" in /usr/share/doc/gotunnel/docs/tasks/b.md"', "no such heading"), ("docs/b.md", "that page has moved"),
+])
+def test_a_mention_in_another_file_needs_its_page_and_heading(directory, mention, problem):
+    (directory / "docs/tasks").mkdir(parents=True)
+    (directory / "docs/tasks/b.md").write_text("# Use it\n")
+    (directory / "docs/b.md").write_text("<!-- moved -->\n# Use it\n")
+    (directory / "source").write_text(mention)
+    result = attempt(ROOT / "scripts/check-links", "source", cwd=directory)
+    assert result.returncode == bool(problem)
+    assert result.stderr.endswith(f": {problem}\n") if problem else not result.stderr
+
+
+def project_files():
+    """Without what released programs wrote, and the examples above."""
+    return run("git", "ls-files", ":!Tests/Golden/0.*", f":!{Path(__file__).relative_to(ROOT)}", cwd=ROOT).splitlines()
+
+
+def test_every_link_and_mention_leads_somewhere():
+    """That includes messages, alerts, units, and the help texts from which the man pages are made."""
+    run(ROOT / "scripts/check-links", *(name for name in project_files() if (ROOT / name).is_file()), cwd=ROOT)
+
+
+def test_a_message_names_a_page_by_its_path():
+    """scripts/check-links does not see a bare file name."""
+    sources = [ROOT / name for name in project_files() if name.startswith("Sources/") and name.endswith(".swift")]
+    assert [file.name for file in sources if re.search(r"(?<![\w/-])[a-z-]+\.md\b", file.read_text())] == []
+
+
+@pytest.mark.parametrize(("page", "headings"), RELEASED_PAGES.items())
+def test_a_path_that_a_release_names_still_leads_to_its_section(page, headings):
+    old = ROOT / "docs" / page
+    targets = [old.parent / link for link in re.findall(r"\]\(([^)#]+)", old.read_text())]
+    text = "".join(file.read_text() for file in (old, *targets))
+    assert targets
+    assert [heading for heading in headings if f"# {heading}\n" not in text] == []
+
+
+def test_the_index_lists_every_page():
+    docs = ROOT / "docs"
+    listed = {docs / link for link in re.findall(r"\]\(([^)#]+)", (docs / "README.md").read_text())}
+    pages = {page for page in docs.rglob("*.md") if page.parent != docs or page.name not in (*RELEASED_PAGES, "README.md")}
+    assert pages - listed == set()

@@ -47,9 +47,9 @@ enum PrefixState: Equatable, Sendable {
         case .foreign(let cluster): "the prefix in etcd belongs to the cluster \(cluster)"
         case .abandoned: "the prefix in etcd holds only a state from before the last migration"
         case .incomplete: "the state in etcd is incomplete, and this server's copy is older"
-        case .otherTimeline: "a restore has set the state in etcd apart from this server's; see \"A split cluster\" in backup.md"
+        case .otherTimeline: "a restore has set the state in etcd apart from this server's; see docs/tasks/split-cluster.md"
         case .lacksChanges:
-            "the state in etcd lacks changes that this server has committed; see \"A reverted snapshot\" in backup.md"
+            "the state in etcd lacks changes that this server has committed; see docs/tasks/split-cluster.md"
         case .usable: nil
         }
     }

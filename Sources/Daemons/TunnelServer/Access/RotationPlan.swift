@@ -75,7 +75,8 @@ struct RotationPlan: Equatable {
         guard self.usesEtcd else { return names.isEmpty ? [] : ["locked out: \(names)"] }
         let warning: String =
             "WARNING: this does not end a removed server's access to etcd, where it can read and change the workers' keys; "
-            + "end that access first, then repeat this command: see \"After a controller was compromised\" in docs/tasks/credentials.md"
+            + "end that access first, then repeat this command: "
+            + "see \"After a controller was compromised\" in docs/tasks/credentials.md"
         return names.isEmpty ? [warning] : ["can no longer link: \(names)", warning]
     }
 }

@@ -28,8 +28,8 @@ struct RemovalAdmin {
         else {
             throw AdminError(
                 503,
-                "a removal needs a leader; see gotunnelctl doctor, and \"Recover from a lost majority\" in cluster-maintenance.md"
-            )
+                "a removal needs a leader; see gotunnelctl doctor, "
+                    + "and \"Recover from a lost majority\" in docs/tasks/replace-a-controller.md")
         }
         if request.dryRun ?? false { return result }
         switch result.role {

@@ -2,7 +2,7 @@ import Addresses
 import Kubernetes
 import Settings
 
-/// Decides where a connection from kube-apiserver goes. Pure; docs/tasks/egress-selector.md has the rules for operators.
+/// Decides where a connection from kube-apiserver goes. Pure; docs/reference/egress-routing.md has the rules for operators.
 ///
 /// A kubelet writes its own Node's addresses and its pods' addresses, so a worker can claim anything there. Such a claim is used
 /// only if nothing else accounts for the address: what the server would dial itself takes precedence, and a tie is refused.

@@ -73,7 +73,7 @@ struct SplitVerdict: Equatable {
         let here: String = own.isLoneRestore ? "restore --undo here" : "leave --force on each controller of this side"
         var remedy: String = "first run gotunnelctl enrolment export FILE on the side that you give up; "
         remedy += "to keep this side, run gotunnelctl \(there) there, wait 15 s until this clears"
-        if !own.hasLeader, !own.isLoneRestore { remedy += ", give this side a leader as backup.md says" }
+        if !own.hasLeader, !own.isLoneRestore { remedy += ", give this side a leader as docs/tasks/split-cluster.md says" }
         remedy += ", and repeat that side's revocations; to keep that one, run gotunnelctl \(here)"
         remedy += "; last, delete the revoked workers from FILE, or they are admitted again, "
         remedy += "and run gotunnelctl enrolment import FILE on the side that stays"

@@ -76,7 +76,7 @@ enum NodeNetworkDiagnosis {
                 // Only a controller can tell an ordinary Node from a worker whose kubelet has lost its settings.
                 remedy:
                     "run gotunnelctl nodes on a controller, which says whether that Node is on, and whether it has to join; "
-                    + "see \"Ordinary Nodes\" in docs/reference/node-network.md"
+                    + "see \"Add an ordinary Node\" in docs/tasks/add-machines.md"
             ).with(Self.lead(toKubeletAt: host)?.suspecting("does not answer through \(Self.device): \(reason)"))
         }.limited()
     }

@@ -11,7 +11,7 @@ enum PodNetworkDiagnosis {
         case .routes(let routes, let unroutable, let kubelets):
             guard routes.contains(where: { $0.state == .ok }) else {
                 let message = "no pods are routed: \(routes.first?.reason ?? "the daemon runs without pod_network; restart it")"
-                return [Finding(.pods, .warning, message, remedy: "see \"Troubleshooting\" in docs/tasks/pod-network.md")]
+                return [Finding(.pods, .warning, message, remedy: "see \"With the pod network\" in docs/troubleshooting.md")]
             }
             let problems = routes.compactMap { route in
                 Self.problem(of: route, isRoutable: !unroutable.contains(route.destination))

@@ -64,7 +64,7 @@ enum QuorumDiagnosis {
         let tally = "\(present) of \(counted(total, "voter")) can vote"
         let restore = "bring back \(down.joined(separator: ", ")); if running, run gotunnelctl doctor there"
         guard present >= needed else {
-            let recovery = "see \"Recover from a lost majority\" in cluster-maintenance.md"
+            let recovery = "see \"Recover from a lost majority\" in docs/tasks/replace-a-controller.md"
             return Finding(.quorum, .fault, "lost: \(tally), \(needed) needed", remedy: able.count >= needed ? restore : recovery)
         }
         guard let leader = status.leader else {

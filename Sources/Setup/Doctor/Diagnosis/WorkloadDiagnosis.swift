@@ -28,7 +28,7 @@ struct WorkloadDiagnosis {
                 .workloads, .fault, about: "pod \(address)",
                 "its address is in no Node's podCIDR, so the pod network does not route it: the CNI"
                     + "\(self.neighbours.cni.map { " (\($0))" } ?? "") has address pools of its own",
-                remedy: "move to the node network (docs/reference/node-network.md), or make it use host-local IPAM")
+                remedy: "move to the node network (docs/tasks/change-the-mode.md), or make it use host-local IPAM")
         }
         let attempts = [
             ("the apiserver", facts.apiserver), ("cluster DNS", facts.dns), ("a pod across the tunnel", facts.remote),

@@ -78,6 +78,6 @@ extension ApiserverDocument {
     /// Covers both the node network and the egress selector, because both modes read these documents.
     static var remedyWithoutKubeadm: String {
         "correct it, or set up the node network with --kubeconfig FILE; "
-            + "for the egress selector, see \"Without kubeadm\" in docs/tasks/egress-selector.md"
+            + "for the egress selector, see \"Without kubeadm\" in docs/reference/egress-routing.md"
     }
 }

@@ -24,7 +24,7 @@ struct ClusterReview {
         }.compactMap(\.metadata.name)
         guard !names.isEmpty else { return nil }
         return "These Nodes have no node address: \(Self.list(names)). To reach the workers, each has to join: "
-            + "run gotunnelctl invite NAME --node-ip INTERNAL-IP, or see \"Ordinary Nodes\" in docs/reference/node-network.md."
+            + "run gotunnelctl invite NAME --node-ip INTERNAL-IP, or see \"Add an ordinary Node\" in docs/tasks/add-machines.md."
     }
 
     /// Nil if the CNI's setting, which is yet to be applied, corrects it.

@@ -186,7 +186,7 @@ package struct NodeNetworkSteps: Sendable {
                 if file?.exists != false || NodeKernel.isAbandoned { try NodeKernel.remove(file) }
                 return .done
             } catch {
-                return .skipped("\(error); see \"Removal\" in docs/reference/node-network.md")
+                return .skipped("\(error); see \"Clean up by hand\" in docs/tasks/remove.md")
             }
         }
     }

@@ -73,6 +73,6 @@ package struct ModeRequest: Sendable, Equatable {
         throw SetupError(
             .usage,
             "without kubeadm's files the egress selector cannot be set up; "
-                + "use --node-network --no-egress, or see \"Without kubeadm\" in docs/tasks/egress-selector.md")
+                + "use --node-network --no-egress, or see \"Without kubeadm\" in docs/reference/egress-routing.md")
     }
 }
