@@ -1,16 +1,15 @@
 # Server 1 of three. The files differ in name, advertise and cluster.advertise, nothing else.
-# Install on 10.0.0.11 as /etc/gotunnel/server.yaml; see docs/cluster-maintenance.md. For the systemd units, remove state_dir
-# and place the secrets as in docs/systemd.md.
+# Install on 10.0.0.11 as /etc/gotunnel/server.yaml, with token and cluster-secret in /etc/gotunnel/secrets; see README.md.
 server:
   name: controller-1
   addr: "0.0.0.0:17000"                  # clients and peers; the one port to open in a firewall
   advertise: ["203.0.113.11:17000"]      # where clients reach this server
-  token_file: /etc/gotunnel/token
-  state_dir: /var/lib/gotunnel           # holds the vote: keep it, never copy it
+  token_file: $CREDENTIALS_DIRECTORY/secret_token
+  state_dir: /var/lib/gotunnel/server    # holds the vote: keep it, never copy it
   cluster:
     advertise: "10.0.0.11:17000"         # where peers reach this server: its own entry in the list
     peers: ["10.0.0.11:17000", "10.0.0.12:17000", "10.0.0.13:17000"]      # the same on all three
-    secret_file: /etc/gotunnel/cluster-secret
+    secret_file: $CREDENTIALS_DIRECTORY/secret_cluster-secret
   services:
     apiserver:
       targets: ["127.0.0.1:6443"]

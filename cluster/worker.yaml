@@ -1,11 +1,11 @@
-# A worker of the three servers. Install as /etc/gotunnel/client.yaml; it needs the token, never the cluster secret.
-# For the systemd units, remove state_dir and place the token as in docs/systemd.md.
+# A worker of the three servers. It needs the token, never the cluster secret.
+# Install as /etc/gotunnel/client.yaml, with token in /etc/gotunnel/secrets; see README.md.
 client:
   name: worker-1                         # unique for each worker
-  token_file: /etc/gotunnel/token
+  token_file: $CREDENTIALS_DIRECTORY/secret_token
   server_addrs: ["203.0.113.11:17000", "203.0.113.12:17000", "203.0.113.13:17000"]
   links: 2                               # with a standby link, losing a server does not delay new connections
-  state_dir: /var/lib/gotunnel
+  state_dir: /var/lib/gotunnel/client
   forwards:
     - {listen: "127.0.0.1:6443", service: apiserver}
   exposures:
