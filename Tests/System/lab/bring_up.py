@@ -7,11 +7,17 @@ from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run
 from labkit.overlay import Overlay
 
 from . import node_network, pod_network, without_kubeadm
-from .labs import K3S, K3S_INSTALLER, KUBECONFIG
+from .labs import K3S, K3S_INSTALLER, K3S_WALK_THROUGH, KUBECONFIG, RECIPES
 
 
 def bring_up(lab):
     lab.boot()
+    # In these two labs, the pages under test do the rest.
+    if lab == K3S_WALK_THROUGH:
+        return
+    if lab == RECIPES:
+        manual.run_kubeadm(lab)
+        return
     if lab in (K3S, K3S_INSTALLER):
         _set_up_k3s(lab)
         return

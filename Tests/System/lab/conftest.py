@@ -52,7 +52,7 @@ def lab_lock():
 
 @pytest.fixture(scope="session")
 def lab(request, lab_lock, programs):
-    """A cluster with gotunnel, both workers and the probes. After a failure, the hosts' logs are copied to reports/."""
+    """Usually a cluster with gotunnel, both workers and the probes. After a failure, the hosts' logs are copied to reports/."""
     lab, keep = request.param, request.config.getoption("keep_lab")
     earlier_failures, has_passed = request.session.testsfailed, False
     try:

@@ -20,6 +20,7 @@ CALICO = _node_network("calico", ("c1", "c2", "c3"), cni=Calico(), ordinary_node
 PATHS = _node_network("paths", ("c1",), cni=Flannel(), all_paths=True)
 KUBECONFIG = _node_network("kubeconfig", ("c1",), cni=Calico())
 DUAL_STACK = _node_network("dual-stack", ("c1", "c2", "c3"), cni=DualStackFlannel(), is_dual_stack=True)
+RECIPES = _node_network("recipes", ("c1",), cni=Flannel())
 MIGRATION = Lab("migration", ("c1",), systemd=True, cni=Flannel())
 ADDRESS = Lab("address", ("c1", "c2", "c3"))
 NAME = Lab("name", ("c1", "c2", "c3"), endpoint="k8s-api.internal", proxy_mode="nftables", existing_cluster=True)
@@ -39,8 +40,9 @@ REAL_DUAL_STACK = (
 
 K3S = _node_network("k3s", ("c1", "c2", "c3"), cni=K3s(), has_specs=True)
 K3S_INSTALLER = _node_network("k3s-installer", ("c1",), cni=K3s())
+K3S_WALK_THROUGH = _node_network("k3s-walk-through", ("c1", "c2", "c3"), cni=K3s())
 
-ONLY_ON_REQUEST = (QUICK, K3S, K3S_INSTALLER, WIREGUARD, CONFORMANCE, *REAL_CNIS, *REAL_DUAL_STACK)
+ONLY_ON_REQUEST = (QUICK, K3S, K3S_INSTALLER, K3S_WALK_THROUGH, WIREGUARD, CONFORMANCE, *REAL_CNIS, *REAL_DUAL_STACK)
 """These run only if --lab names them: they repeat tests of the others, are a benchmark, or need more programs."""
 
 

@@ -24,6 +24,11 @@ Restart=always
 RestartSec=5
 StandardOutput=append:/var/log/k3s.log
 """
+CURL = f"""#!/bin/sh
+[ "$*" != "-sfL https://get.k3s.io" ] || exec cat {DIRECTORY}/install.sh
+exec /usr/bin/curl "$@"
+"""
+MANIFESTS = "/var/lib/rancher/k3s/server/manifests"
 COREFILE = ".:53 {\n errors\n kubernetes cluster.local in-addr.arpa ip6.arpa {\n  pods insecure\n }\n}\n"
 
 # The disk, the memory and the size of conntrack's table are the machine's, which the lab must leave alone.
@@ -105,6 +110,30 @@ def install_agent(host: str) -> None:
     run(host, "ln", "-sf", str(DIRECTORY / "k3s"), "/usr/local/bin/k3s")
     run(host, "env", "INSTALL_K3S_SKIP_DOWNLOAD=true", f"K3S_URL={URL}", f"K3S_TOKEN={COMMON['token']}", "sh", "-s",
         stdin=installer.read_text())
+
+
+def prepare_for_download(host: str, is_server: bool) -> None:
+    """Lets `curl -sfL https://get.k3s.io | sh` work without internet, if INSTALL_K3S_SKIP_DOWNLOAD is set.
+
+    The token and the datastore are left to the command line. The host gets k3s's kubectl, as one without kubeadm does.
+    """
+    shutil.copy(given_programs("KUBELAB_K3S", "install.sh") / "install.sh", DIRECTORY / "install.sh")
+    # /usr is the host's own overlay.
+    run(host, "rm", "-f", str(DIRECTORY / "bin/kubectl"), "/usr/bin/kubectl", "/usr/local/bin/kubectl")
+    curl = host_path(host, "/usr/local/bin/curl")
+    curl.write_text(CURL)
+    curl.chmod(0o755)
+    host_path(host, "/etc/default/k3s" if is_server else "/etc/default/k3s-agent").write_text(f"PATH={PATH}\n")
+    settings = COMMON | SERVER if is_server else COMMON
+    run(host, "mkdir", "-p", "/etc/rancher/k3s")
+    own = {key: value for key, value in settings.items() if key not in ("token", "datastore-endpoint")}
+    host_path(host, "/etc/rancher/k3s/config.yaml").write_text(json.dumps(own))
+
+
+def deploy_dns_at_start(server: str) -> None:
+    """In the way in which k3s deploys its own CoreDNS, whose image the lab lacks."""
+    run(server, "mkdir", "-p", MANIFESTS)
+    host_path(server, f"{MANIFESTS}/lab-dns.yaml").write_text("\n---\n".join(map(json.dumps, _coredns())))
 
 
 def uninstall_agent(host: str) -> None:

@@ -67,6 +67,10 @@ def _install_packages(lab: Lab) -> None:
 def create_cluster(lab: Lab) -> None:
     """All that comes before `gotunnelctl init`."""
     _install_packages(lab)
+    run_kubeadm(lab)
+
+
+def run_kubeadm(lab: Lab) -> None:
     additions = DIRECTORY / "apiserver.yaml"
     # Otherwise every restart waits 30 s for the watches, until the kubelet kills the apiserver.
     additions.write_text("apiServer: {extraArgs: [{name: shutdown-watch-termination-grace-period, value: 1s}]}\n")
