@@ -94,6 +94,8 @@ class FakeAPI:
         self.requests: list[Request] = []
         self.throttled: set[str] = set()
         """The next request for each of these paths is answered with 429."""
+        self.health_checks: set[str] = set()
+        """These paths are answered with 200 and need no token, as /readyz in a kubeadm cluster."""
         self.responsive = threading.Event()
         """While it is cleared, requests wait for their answer."""
         self.responsive.set()
@@ -182,6 +184,11 @@ class FakeAPI:
         self.responsive.wait()
         url = urlsplit(handler.path)
         path, query = url.path, dict(parse_qsl(url.query))
+        if path in self.health_checks:
+            handler.send_response(200)
+            handler.send_header("Content-Length", "0")
+            handler.end_headers()
+            return
         with self._changed:
             status = 200
             if handler.headers["Authorization"] != f"Bearer {self.token}":

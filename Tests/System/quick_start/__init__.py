@@ -1,1 +1,1 @@
-"""The README's quick start for a plain tunnel, from the Debian packages and under a real systemd."""
+"""The README's quick start and the manual's walk-throughs, from the Debian packages and under a real systemd."""
