@@ -57,6 +57,8 @@ import Testing
         #expect(finding("auto", inUse: nil).says(.warning, "modprobe tcp_bbr"))
         #expect(finding("auto", inUse: "cubic", available: ["bbr"]).says(.warning, "tcp_allowed_congestion_control"))
         #expect(finding("auto", inUse: "cubic", allowed: ["bbr"], available: ["bbr"]).says(.warning, "new links"))
+        #expect(
+            HostDiagnosis.congestion(setting: "auto", inUse: "cubic", linksOnCubic: 1, host: .init()).says(.ok, "cubic serves 1"))
     }
 
     @Test func limits() {

@@ -48,6 +48,30 @@ import Testing
         #expect(try path.run(seconds: 10)[0].share > 0.8)
     }
 
+    /// A queue serves each sender by its part of it.
+    @Test func itsQueueMayBeAsLongAsTheForeignDelay() throws {
+        var path = try QueuedPath(megabits: 5, roundTrip: 40)
+        try path.run(seconds: 2)
+        path.directions[1].delay += .milliseconds(300)
+        try path.run(seconds: 15)
+        let wait = try path.run(seconds: 10)[0].wait
+        #expect(wait > .milliseconds(240) && wait < .milliseconds(700), "\(wait)")
+    }
+
+    @Test(arguments: [false, true]) func aMeasurementLeavesOutItsOwnQueue(isLowLatency: Bool) throws {
+        var path = try QueuedPath(megabits: 20, roundTrip: 40) { $0.isLowLatency = isLowLatency }
+        try path.run(seconds: 3)
+        for foreign in [0, 70] {
+            path.directions[1].delay += .milliseconds(foreign)
+            _ = path.sessions[0].takeForeignDelay()
+            path.sessions[0].measureForeignDelay()
+            try path.run(seconds: 5)
+            let taken = path.sessions[0].takeForeignDelay()
+            let found = try #require(taken)
+            #expect(abs(found.inSeconds * 1_000 - Double(foreign)) < 10, "\(found)")
+        }
+    }
+
     @Test func twoBusyEndsDoNotDriveEachOthersQueuesUp() throws {
         var path = try QueuedPath(megabits: 5, roundTrip: 40)
         path.directions[1].isBusy = true

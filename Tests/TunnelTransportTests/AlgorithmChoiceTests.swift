@@ -3,91 +3,110 @@ import Testing
 
 @testable import TunnelTransport
 
-/// The path's shortest round trip is 30 ms. Windows and rates are shares of those at the start.
+/// The path's shortest round trip is 30 ms. Times are in milliseconds, and rates are shares of the one at the start.
 @Suite struct AlgorithmChoiceTests {
     private var choice = AlgorithmChoice()
     private var now = Instant(nanoseconds: 0)
+    private var measurements: [Instant] = []
+    private var slowStarts = 0
 
-    init() { self.run(rounds: 10, milliseconds: 35) }
+    init() { self.run(rounds: 10, roundTrip: 35, foreign: 0) }
 
     @discardableResult
     private mutating func run(
-        rounds: Int, milliseconds: Int, window: Double = 1, rate: Double = 1, received: Double = 0.05, hasLoss: Bool = false,
-        pacing: Pacer.Effect = .unlimited
-    ) -> AlgorithmChoice.Algorithm {
+        rounds: Int, roundTrip: Int, foreign: Int, received: Double = 0.05, hasLoss: Bool = false
+    )
+        -> AlgorithmChoice.Algorithm
+    {
         let path = TCPSample(
-            roundTrip: .milliseconds(milliseconds), shortestRoundTrip: .milliseconds(30), delivered: 0, segment: 1_448,
-            congestionWindow: Int(window * 100_000))
+            roundTrip: .milliseconds(roundTrip), shortestRoundTrip: .milliseconds(30), delivered: 0, segment: 1_448,
+            congestionWindow: 100_000)
+        self.slowStarts = 0
         for _ in 0..<rounds {
             self.now = self.now + path.roundTrip
-            self.choice.endRound(
-                .init(path: path, rate: rate * 1e6, receiveRate: received * 1e6, hasLoss: hasLoss), pacing: pacing,
-                now: self.now)
+            let round = ConnectionEstimator.Round(path: path, rate: 1e6, receiveRate: received * 1e6, hasLoss: hasLoss)
+            let actions = self.choice.endRound(round, now: self.now)
+            if actions.restartsSlowStart { self.slowStarts += 1 }
+            guard actions.measuresDelay else { continue }
+            self.measurements.append(self.now)
+            self.choice.measured(foreignDelay: .milliseconds(foreign))
         }
         return self.choice.algorithm
     }
 
-    /// BBR's window follows the rate after ten rounds.
     @discardableResult
-    private mutating func decline(received: Double = 0.05) -> AlgorithmChoice.Algorithm {
-        self.run(rounds: 10, milliseconds: 100, rate: 0.7, received: received)
-        return self.run(rounds: 4, milliseconds: 110, window: 0.7, rate: 0.5, received: received)
+    private mutating func meetNeighbour(received: Double = 0.05) -> AlgorithmChoice.Algorithm {
+        self.run(rounds: 4, roundTrip: 250, foreign: 200, received: received)
     }
 
-    @Test mutating func aWindowThatCostsThroughputGetsCubicForThirtySeconds() {
-        #expect(self.decline() == .cubic)
-        #expect(self.run(rounds: 290, milliseconds: 100) == .cubic)
-        #expect(self.run(rounds: 10, milliseconds: 100) == .bbr)
+    @Test mutating func cubicLastsUntilThirtySecondsAfterTheLastForeignDelay() {
+        #expect(self.meetNeighbour() == .cubic)
+        #expect(self.run(rounds: 400, roundTrip: 300, foreign: 150) == .cubic)
+        #expect(self.run(rounds: 240, roundTrip: 100, foreign: 0) == .cubic)
+        #expect(self.run(rounds: 70, roundTrip: 100, foreign: 0) == .bbr)
     }
 
-    @Test mutating func aLineThatHasBecomeSlowerKeepsBBR() {
-        #expect(self.run(rounds: 10, milliseconds: 300, rate: 0.2) == .bbr)
-        #expect(self.run(rounds: 100, milliseconds: 80, window: 0.25, rate: 0.2) == .bbr)
+    @Test mutating func aQueueOfItsOwnKeepsBBRAndIsMeasuredEverLessOften() {
+        #expect(self.run(rounds: 200, roundTrip: 100, foreign: 5) == .bbr)
+        let intervals = zip(self.measurements, self.measurements.dropFirst()).map { Int(($1 - $0).inSeconds) }
+        #expect(intervals == [1, 2, 4, 5, 5])
+        #expect(self.slowStarts == 0)
     }
 
-    @Test mutating func neitherBBRsOwnPauseNorThePacerIsADecline() {
-        self.run(rounds: 10, milliseconds: 100)
-        #expect(self.run(rounds: 2, milliseconds: 80, window: 0.05, rate: 0.05) == .bbr)
-        self.run(rounds: 10, milliseconds: 100)
-        #expect(self.run(rounds: 20, milliseconds: 80, window: 0.7, rate: 0.7, pacing: .draining) == .bbr)
-    }
-
-    @Test(arguments: [
-        ([0.2, 0.3, 0.4, 0.5, 0.6], 0, true), ([1, 0.9, 0.8, 0.7, 0.6], 0, true), ([1, 0.9, 0.8, 0.7, 0.6], 5, false),
-        ([1, 0.6, 1, 0.6, 1], 0, false), ([0.2, 0.3, 0.4, 0.5], 0, false),
-    ])
-    mutating func aRoundTripThatIgnoresTheRateGetsCubic(rates: [Double], shortening: Int, isCubic: Bool) {
-        for (round, rate) in rates.enumerated() {
-            self.run(rounds: 1, milliseconds: 100 - round * shortening, rate: rate, received: 0)
+    @Test mutating func shortRoundTripsAreNeverPausedFor() {
+        for _ in 0..<50 {
+            self.run(rounds: 6, roundTrip: 70, foreign: 40)
+            self.run(rounds: 2, roundTrip: 90, foreign: 40)
         }
-        #expect((self.choice.algorithm == .cubic) == isCubic)
+        #expect(self.measurements.isEmpty)
     }
 
-    /// A slow line's target delay is long and steady too, so a limit that only holds it proves nothing.
-    @Test(arguments: [(Pacer.Effect.draining, true), (.holding, false)])
-    mutating func aCutThatDoesNotShortenTheRoundTripGetsCubic(pacing: Pacer.Effect, isCubic: Bool) {
-        for rate in [0.3, 0.36, 0.29, 0.29, 0.26] { self.run(rounds: 1, milliseconds: 96, rate: rate, pacing: pacing) }
-        #expect((self.choice.algorithm == .cubic) == isCubic)
+    @Test mutating func slowStartLastsWhileItsShareIsLowAndNothingIsLost() {
+        self.meetNeighbour()
+        self.run(rounds: 3, roundTrip: 300, foreign: 200)
+        #expect(self.slowStarts == 3)
+        self.run(rounds: 1, roundTrip: 320, foreign: 200, hasLoss: true)
+        #expect(self.slowStarts == 0)
+        self.run(rounds: 3, roundTrip: 380, foreign: 200)
+        #expect(self.slowStarts == 0)
+    }
+
+    /// The round that reports an overflow already has the shorter queue.
+    @Test mutating func aNeighboursOverflowsAreNoRandomLoss() {
+        self.meetNeighbour()
+        for _ in 0..<12 {
+            for roundTrip in stride(from: 230, through: 320, by: 10) { self.run(rounds: 1, roundTrip: roundTrip, foreign: 150) }
+            #expect(self.run(rounds: 1, roundTrip: 230, foreign: 150, hasLoss: true) == .cubic)
+        }
     }
 
     @Test mutating func lossesWithoutAQueueGetBBRForTenSeconds() {
-        self.decline()
-        #expect(self.run(rounds: 3, milliseconds: 400, hasLoss: true) == .cubic)
-        #expect(self.run(rounds: 1, milliseconds: 35, hasLoss: true) == .cubic)
-        #expect(self.run(rounds: 1, milliseconds: 35, hasLoss: true) == .bbr)
-        #expect(self.decline() == .bbr)
-        self.run(rounds: 300, milliseconds: 35)
-        #expect(self.decline() == .cubic)
+        self.meetNeighbour()
+        #expect(self.run(rounds: 2, roundTrip: 35, foreign: 0, hasLoss: true) == .cubic)
+        #expect(self.run(rounds: 1, roundTrip: 35, foreign: 0, hasLoss: true) == .bbr)
+        #expect(self.meetNeighbour() == .bbr)
+        self.run(rounds: 300, roundTrip: 35, foreign: 0)
+        #expect(self.meetNeighbour() == .cubic)
     }
 
     @Test mutating func aLongerRouteThatLosesPacketsGetsBBRBack() {
-        self.decline()
-        #expect(self.run(rounds: 110, milliseconds: 200, hasLoss: true) == .bbr)
+        self.meetNeighbour()
+        #expect(self.run(rounds: 110, roundTrip: 200, foreign: 170, hasLoss: true) == .bbr)
     }
 
     @Test mutating func onlyTheFarBusierEndGetsCubic() {
-        #expect(self.decline(received: 0.4) == .bbr)
-        #expect(self.decline(received: 0.1) == .cubic)
-        #expect(self.run(rounds: 1, milliseconds: 100, received: 2) == .bbr)
+        #expect(self.meetNeighbour(received: 0.6) == .bbr)
+        #expect(self.meetNeighbour(received: 0.1) == .cubic)
+        #expect(self.run(rounds: 1, roundTrip: 100, foreign: 70, received: 2) == .bbr)
+    }
+
+    /// As with `congestion_control: bbr`, or where the kernel refuses CUBIC.
+    @Test(arguments: [false, true]) func onlyALinkThatMayChangeStopsPacing(mayChange: Bool) {
+        var link = Bottleneck(megabits: 100, roundTrip: 20)
+        link.limits.choice = mayChange ? AlgorithmChoice() : nil
+        link.run(seconds: 10)
+        link.limits.choice?.measured(foreignDelay: .milliseconds(200))
+        link.run(seconds: 1)
+        #expect((link.limits.pacingRate == nil) == mayChange)
     }
 }

@@ -83,6 +83,7 @@ package enum StatusText {
             "up \(HumanText.duration(process.uptimeSeconds))   buffers \(HumanText.bytes(process.memoryBytes))"
             + " of \(HumanText.bytes(process.memoryBudgetBytes))   resident \(HumanText.bytes(process.residentBytes))"
             + "   fds \(process.openFds)" + (process.congestionControl.map { "   tcp \(PrintableText.clean($0))" } ?? "")
+            + (process.linksOnCubic.map { " on \($0) of the links" } ?? "")
             + (process.offload.map { "   offload \(PrintableText.clean($0))" } ?? "")
         guard let tls = process.tls else { return [usage] }
         return [usage, "tls \(PrintableText.clean(tls.provider)) (\(PrintableText.clean(tls.version)))"]

@@ -243,8 +243,10 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var openFds: Int
     /// The handoff from the previous process; nil after a cold start.
     package var handoff: HandoffStatus?
-    /// The TCP congestion control of the newest link.
+    /// The TCP congestion control with which the newest link began, or `cubic` while a link has changed to that.
     package var congestionControl: String?
+    /// How many links have changed from BBR to CUBIC for now; left out if none has.
+    package var linksOnCubic: Int?
     /// The sysctls for TCP buffers that have held a link back in the last hour; left out if none has.
     package var limitingSysctls: [String]?
     /// How the kernel takes an overlay's packets from the node network's device; left out without one.
@@ -258,7 +260,7 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case pid, startedAt, uptimeSeconds, memoryBytes, memoryBudgetBytes, residentBytes, openFds, handoff, congestionControl,
-            limitingSysctls, offload, interfaces, tls, build
+            linksOnCubic, limitingSysctls, offload, interfaces, tls, build
     }
 
     package init(

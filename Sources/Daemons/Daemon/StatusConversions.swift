@@ -20,6 +20,8 @@ extension ProcessStatus {
             tls: TLSStatus(provider: tls.rawValue, version: tls.library.version))
         let sysctls: [String] = SocketBuffer.limitingSysctls
         status.limitingSysctls = sysctls.isEmpty ? nil : sysctls
+        let linksOnCubic: Int = CongestionControl.linksOnCubic
+        status.linksOnCubic = linksOnCubic == 0 ? nil : linksOnCubic
         status.offload = offload
         status.interfaces = interfaces
         status.build = Version.build

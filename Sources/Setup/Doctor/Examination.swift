@@ -257,7 +257,9 @@ package struct Examination: Sendable {
     private func tuning(_ daemon: DaemonFacts, _ congestionControl: String, _ stateDirectory: String) -> [Finding] {
         let process = daemon.status?.process
         let host = HostProbe.host(pid: process?.pid, stateDirectory: stateDirectory)
-        return [HostDiagnosis.congestion(setting: congestionControl, inUse: process?.congestionControl, host: host)]
+        let congestion: Finding = HostDiagnosis.congestion(
+            setting: congestionControl, inUse: process?.congestionControl, linksOnCubic: process?.linksOnCubic, host: host)
+        return [congestion]
             + (process?.offload.map { [HostDiagnosis.offload($0)] } ?? [])
             + (process?.limitingSysctls ?? []).map(HostDiagnosis.socketBuffer)
     }

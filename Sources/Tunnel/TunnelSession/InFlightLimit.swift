@@ -9,6 +9,8 @@ import Support
 /// The limit only rises while ACKs are on time. Late ones mean that the path has become slower, or that others have made it longer.
 /// As in BBR's ProbeRTT, DATA then pauses until the session's own queue is empty: that shows the rate, and a PING shows the rest.
 /// Lowering the limit without this would starve the session beside any traffic that fills a queue.
+///
+/// This is the only measurement that tells the session's own queue from the *foreign delay*, so the link asks for it too.
 struct InFlightLimit: Sendable {
     /// The moment at which a frame was sent.
     private struct Mark: Sendable {
@@ -34,6 +36,8 @@ struct InFlightLimit: Sendable {
     private static let markSpacing: UInt64 = 16 << 10
     /// Covers delayed ACKs, and a busy process at either end.
     private static let leastAllowance = Duration.milliseconds(100)
+    /// A longer foreign delay is taken for a neighbour's queue.
+    private static let sharedQueue: Duration = .milliseconds(70)
     /// How often the path is measured again while the limit holds data back.
     private static let measuringInterval = Duration.seconds(10)
 
@@ -47,14 +51,22 @@ struct InFlightLimit: Sendable {
     /// Unacknowledged, oldest first.
     private var marks: Deque<Mark> = []
     private let isEnforced: Bool
+    /// The next ACK then begins a measurement, even if the limit is not enforced.
+    var isMeasurementWanted = false
+    /// The foreign delay that the last measurement found, until the link takes it.
+    var newForeignDelay: Duration?
 
     /// - Parameter isEnforced: false only measures the path.
     init(isEnforced: Bool) { self.isEnforced = isEnforced }
 
-    /// Two more round trips let TCP repair a loss without running dry, and the limit grow faster than slow start. They are the
-    /// link's shortest, or two ends that each count the other's queue would drive each other up.
+    /// What the path takes beyond its shortest round trip while this session queues nothing.
+    private var foreignDelay: Duration { (self.baseRoundTrip ?? .zero) - (self.shortestRoundTrip ?? .zero) }
+
+    /// The session's own queue may last two round trips, which lets TCP repair a loss without running dry, and the limit grow faster
+    /// than slow start. It may also be as long as the foreign delay, which gives it half of a line whose queue a neighbour fills.
+    /// With any more, two ends that each count the other's queue would drive each other up.
     private var target: Duration {
-        (self.baseRoundTrip ?? .zero) + max(Self.leastAllowance, (self.shortestRoundTrip ?? .zero) * 2)
+        (self.baseRoundTrip ?? .zero) + max(Self.leastAllowance, (self.shortestRoundTrip ?? .zero) * 2, self.foreignDelay)
     }
 
     /// Whether a full frame would take much of the target round trip.
@@ -78,6 +90,8 @@ struct InFlightLimit: Sendable {
         self.measuredAt = now
         self.phase = .sending
         self.marks.removeAll()
+        self.isMeasurementWanted = false
+        self.newForeignDelay = nil
     }
 
     /// Call after each new DATA frame, with the session's counts.
@@ -113,13 +127,19 @@ struct InFlightLimit: Sendable {
         self.baseRoundTrip = now - sentAt
         self.phase = .sending
         self.fit(to: rate)
+        self.isMeasurementWanted = false
+        self.newForeignDelay = self.foreignDelay
     }
 
     private func needsMeasuring(waited: Duration, unacknowledged: UInt64, now: Instant) -> Bool {
+        if self.isMeasurementWanted { return true }
         // With less, the delay is not of this session's making, and the rate says nothing about the path.
         guard self.isEnforced, unacknowledged >= Self.least, self.baseRoundTrip != nil else { return false }
         let target = self.target
-        if waited > target * 2, self.bytes > Self.least { return true }
+        // When a queue that a neighbour fills overflows, ACKs stall for some round trips. The neighbour has then just slowed down, so a
+        // measurement would find too little.
+        let overdue: Duration = target * (self.foreignDelay > Self.sharedQueue ? 8 : 2)
+        if waited > overdue, self.bytes > Self.least { return true }
         return unacknowledged >= self.bytes && waited > target * 0.75 && now - self.measuredAt >= Self.measuringInterval
     }
 

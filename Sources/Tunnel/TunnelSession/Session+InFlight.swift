@@ -19,6 +19,12 @@ extension Session {
 
     package mutating func pathLoad() -> LinkLoad { !self.isPathFull() ? .open : self.inFlight.isNarrow ? .fullAndNarrow : .full }
 
+    /// Pauses for a round trip. `takeForeignDelay` then has the result.
+    package mutating func measureForeignDelay() { self.inFlight.isMeasurementWanted = true }
+
+    /// By how much a round trip exceeded the shortest when this session had nothing queued. Nil if there is no new measurement.
+    package mutating func takeForeignDelay() -> Duration? { self.inFlight.newForeignDelay.take() }
+
     /// Call after an ACK or PONG, with `deliveredBytes` as it was.
     mutating func noteDelivery(since before: UInt64, now: Instant) {
         if self.inFlight.acknowledged(self.deliveredBytes, before: before, sent: self.sentBytes, now: now) {

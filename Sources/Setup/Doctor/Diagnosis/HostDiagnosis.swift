@@ -9,8 +9,12 @@ enum HostDiagnosis {
     private static let lowDescriptorLimit = 4_096
     private static let expiryNotice = 30 * 86_400.0
 
-    /// - Parameter inUse: what the running daemon reports.
-    static func congestion(setting: String, inUse: String?, host: HostFacts) -> Finding {
+    /// - Parameter inUse: what the running daemon reports, as is `linksOnCubic`.
+    static func congestion(setting: String, inUse: String?, linksOnCubic: Int? = nil, host: HostFacts) -> Finding {
+        if let linksOnCubic {
+            return Finding(
+                .congestion, .ok, "links begin with bbr; cubic serves \(linksOnCubic) now, for a delay that others cause")
+        }
         let wanted = setting == "system" ? nil : setting == "auto" ? "bbr" : setting
         let predicted = wanted.flatMap { host.allowedCongestionControl.contains($0) ? $0 : nil } ?? host.defaultCongestionControl
         guard let actual = inUse ?? predicted else { return Finding(.congestion, .skipped, "/proc/sys/net cannot be read") }

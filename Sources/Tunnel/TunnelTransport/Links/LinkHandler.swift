@@ -45,6 +45,8 @@ final class LinkHandler: ChannelInboundHandler {
     private var isJoinedWritten = false
     private var lossCause: LinkLoss?
     var limits = LinkLimits()
+    /// Nil unless the link has changed to CUBIC.
+    private var cubic: CongestionControl.Cubic?
     private var sendBuffer = SocketBuffer(.send)
     private var receiveBuffer = SocketBuffer(.receive)
     private var unsent: UnsentBound { self.limits.unsent }
@@ -134,30 +136,33 @@ final class LinkHandler: ChannelInboundHandler {
     }
 
     /// Flushes pending writes. `bytes` is the size of the frames written, used to measure the link's rate.
-    func flush(bytes: Int = 0, load: LinkLoad = .open, now: Instant? = nil) {
+    @discardableResult
+    func flush(bytes: Int = 0, load: LinkLoad = .open, now: Instant? = nil) -> AlgorithmChoice.Actions {
         self.writeJoined()
         self.context?.flush()
-        guard let now else { return }
+        guard let now else { return .init() }
         // TLS adds up to 29 bytes to each record of 16 KiB or less.
         self.heldAtMost += bytes + bytes / 256 + 64
         self.holdBack()
         let isWritable: Bool = self.isWritable
+        var actions = AlgorithmChoice.Actions()
         self.changeLimits {
-            $0.wrote(
+            actions = $0.wrote(
                 bytes, isWritable: isWritable, load: load, now: now, unsentBytes: { self.heldByKernel ?? 0 },
                 sample: { self.path })
         }
         if self.sendBuffer.isDue(after: bytes), let channel = self.context?.channel { self.sendBuffer.check(channel) }
+        if actions.restartsSlowStart, self.limits.hasChangedToCubic, let descriptor = self.context?.channel.descriptor {
+            CongestionControl.restartSlowStart(on: descriptor)
+        }
+        return actions
     }
 
     /// Applies the limits that have changed to the channel.
     private func changeLimits(_ change: (inout LinkLimits) -> Void) {
         let before: (bound: UnsentBound, rate: Int?) = (self.unsent, self.limits.pacingRate)
-        let algorithm: AlgorithmChoice.Algorithm = self.limits.algorithm
         change(&self.limits)
-        if self.limits.algorithm != algorithm, let descriptor = self.context?.channel.descriptor {
-            CongestionControl.change(to: self.limits.algorithm, on: descriptor)
-        }
+        if self.limits.hasChangedToCubic != (self.cubic != nil) { self.changeAlgorithm() }
         if self.limits.pacingRate != before.rate {
             self.setOption(LinkOptions.pacingRateOption, self.limits.pacingRate ?? LinkOptions.unlimitedRate)
         }
@@ -166,6 +171,14 @@ final class LinkHandler: ChannelInboundHandler {
         channel?.setOptionIfPossible(LinkOptions.notSentLowWaterOption, value: self.unsent.bytes)
         let queue = self.unsent.queue
         channel?.setOptionIfPossible(.writeBufferWaterMark, value: .init(low: queue.lowerBound, high: queue.upperBound))
+    }
+
+    private func changeAlgorithm() {
+        guard let descriptor = self.context?.channel.descriptor else { return }
+        let wantsCubic: Bool = self.limits.hasChangedToCubic
+        let hasChanged: Bool = CongestionControl.change(to: wantsCubic ? .cubic : .bbr, on: descriptor)
+        self.cubic = wantsCubic && hasChanged ? CongestionControl.Cubic() : nil
+        if !hasChanged { self.limits.choice = nil }
     }
 
     /// The kernel checks TCP_NOTSENT_LOWAT only when it starts a new socket buffer, and fills the last one up to 64 KiB, which
@@ -232,7 +245,9 @@ final class LinkHandler: ChannelInboundHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        if let descriptor = context.channel.descriptor { CongestionControl.apply(to: descriptor) }
+        guard let descriptor = context.channel.descriptor else { return }
+        let mayChange: Bool = CongestionControl.apply(to: descriptor)
+        self.limits.choice = mayChange ? AlgorithmChoice() : nil
     }
 
     /// Also covers a connection that closed before this handler was added, which gets no `channelInactive`.
@@ -261,6 +276,7 @@ final class LinkHandler: ChannelInboundHandler {
 
     private func ended() {
         self.context = nil
+        self.cubic = nil
         let owner = self.owner
         self.owner = nil
         owner?.linkClosed(self, cause: self.lossCause ?? .broken("the connection was closed"))

@@ -11,7 +11,15 @@ package enum CongestionControl {
         var newestLink: String?
     }
 
+    /// A link's change to CUBIC. It counts in `linksOnCubic` for as long as it exists.
+    final class Cubic {
+        init() { CongestionControl.changedLinks.withLockedValue { $0 += 1 } }
+
+        deinit { CongestionControl.changedLinks.withLockedValue { $0 -= 1 } }
+    }
+
     private static let state = NIOLockedValueBox(State())
+    private static let changedLinks = NIOLockedValueBox<Int>(0)
 
     /// Sets the algorithm for new links.
     /// - Parameter setting: `auto`, `system`, or the name of an algorithm.
@@ -19,8 +27,12 @@ package enum CongestionControl {
         self.state.withLockedValue { $0 = State(wanted: self.algorithm(for: setting), isAutomatic: setting == "auto") }
     }
 
-    /// The algorithm that the kernel reports for the newest link, or that the first link would get.
+    /// How many links have changed from BBR to CUBIC for now.
+    package static var linksOnCubic: Int { self.changedLinks.withLockedValue { $0 } }
+
+    /// CUBIC while a link has changed to it. Otherwise what the kernel reported for the newest link, or would give the first.
     package static var inUse: String? {
+        guard self.linksOnCubic == 0 else { return AlgorithmChoice.Algorithm.cubic.rawValue }
         let state = self.state.withLockedValue { $0 }
         return state.newestLink ?? self.probe(state.wanted)
     }
@@ -33,14 +45,25 @@ package enum CongestionControl {
     }
 
     /// Tried for each link, so a module that is loaded later takes effect without a restart.
-    static func apply(to descriptor: CInt) {
-        let name = self.set(self.state.withLockedValue { $0.wanted }, on: descriptor)
+    /// Returns whether the link may change its algorithm later, which it may not if the operator has chosen it.
+    static func apply(to descriptor: CInt) -> Bool {
+        let state: State = self.state.withLockedValue { $0 }
+        let name: String? = self.set(state.wanted, on: descriptor)
         self.state.withLockedValue { $0.newestLink = name ?? $0.newestLink }
+        return state.isAutomatic && name == state.wanted
     }
 
-    /// Leaves a link alone if the operator has chosen its algorithm.
-    static func change(to algorithm: AlgorithmChoice.Algorithm, on descriptor: CInt) {
-        if self.state.withLockedValue({ $0.isAutomatic }) { _ = self.set(algorithm.rawValue, on: descriptor) }
+    /// Returns false if the kernel refuses.
+    @discardableResult
+    static func change(to algorithm: AlgorithmChoice.Algorithm, on descriptor: CInt) -> Bool {
+        self.set(algorithm.rawValue, on: descriptor) == algorithm.rawValue
+    }
+
+    /// For a link with CUBIC. No socket option does this, but BBR lifts the slow start threshold when it begins (`bbr_init`), and
+    /// CUBIC keeps that and the window. If a kernel does otherwise, the link only catches up more slowly.
+    static func restartSlowStart(on descriptor: CInt) {
+        self.change(to: .bbr, on: descriptor)
+        self.change(to: .cubic, on: descriptor)
     }
 
     private static func algorithm(for setting: String) -> String? {

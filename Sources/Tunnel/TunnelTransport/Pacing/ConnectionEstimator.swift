@@ -95,6 +95,8 @@ struct ConnectionEstimator {
     /// The current round: its start, TCP's counters at that time, and its minimum length.
     private var round: (began: Instant, before: TCPSample, length: Duration)?
     private var lastFull: Instant?
+    /// TCP's count at the end of the last whole round. A loss can stall the link for so long that its own round is given up.
+    private var lost: Int = 0
 
     /// Returns whether a transfer has ended. Its measurements do not apply to the next.
     mutating func endTransferIfIdle(now: Instant) -> Bool {
@@ -112,9 +114,10 @@ struct ConnectionEstimator {
         if let round, path.delivered - round.before.delivered < Self.fewestSegments * path.segment { return nil }
         defer { self.round = (now, path, max(Self.shortestRound, path.roundTrip)) }
         guard let round else { return nil }
+        defer { self.lost = path.lost }
         let seconds: Double = (now - round.began).inSeconds
         return Round(
             path: path, rate: Double(path.delivered - round.before.delivered) / seconds,
-            receiveRate: Double(path.received - round.before.received) / seconds, hasLoss: path.lost > round.before.lost)
+            receiveRate: Double(path.received - round.before.received) / seconds, hasLoss: path.lost > self.lost)
     }
 }

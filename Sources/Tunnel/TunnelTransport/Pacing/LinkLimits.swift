@@ -8,29 +8,35 @@ import TunnelSession
 struct LinkLimits {
     /// Whether the sending rate may be limited.
     var isPaced: Bool = true
+    /// Nil if the link keeps its algorithm, because the operator has chosen it or the kernel allows no other.
+    var choice: AlgorithmChoice?
     private(set) var unsent = UnsentBound()
     private var pacer = Pacer()
     private var estimator = ConnectionEstimator()
-    private var choice = AlgorithmChoice()
 
     /// The unit is bytes per second; nil means no limit.
     var pacingRate: Int? { self.pacer.limit }
-    var algorithm: AlgorithmChoice.Algorithm { self.choice.algorithm }
+    var hasChangedToCubic: Bool { self.choice?.algorithm == .cubic }
 
     /// Call after each write. The closures ask the kernel, and are called only when the answer matters.
+    @discardableResult
     mutating func wrote(
         _ count: Int, isWritable: Bool, load: LinkLoad, now: Instant, unsentBytes: () -> Int, sample: () -> TCPSample?
-    ) {
+    ) -> AlgorithmChoice.Actions {
         // Behind a proxy the socket has no backlog. A lower bound would then only shorten the frames, and keep the path fuller.
         let isBacklogged: Bool = !isWritable || (load == .fullAndNarrow && unsentBytes() > UnsentBound.range.lowerBound)
         self.estimator.wrote(count, isFull: isBacklogged, capacity: self.unsent.bytes, now: now)
         self.unsent.follow(self.estimator.drainRate)
         if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
-        guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return }
-        self.choice.endRound(round, pacing: self.pacer.effect, now: now)
-        guard self.isPaced else { return }
-        self.pacer.endRound(
-            round.path, rate: round.rate, receiveRate: round.receiveRate, isDelayForeign: self.algorithm == .cubic, now: now)
+        guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return .init() }
+        let actions: AlgorithmChoice.Actions = self.choice?.endRound(round, now: now) ?? .init()
+        if self.hasChangedToCubic {
+            // The delay is foreign, so a limit would not shorten it.
+            self.pacer.endTransfer(now: now)
+        } else if self.isPaced {
+            self.pacer.endRound(round.path, rate: round.rate, receiveRate: round.receiveRate, now: now)
+        }
+        return actions
     }
 
     /// Call when the link becomes writable.

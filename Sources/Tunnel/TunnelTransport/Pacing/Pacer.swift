@@ -9,15 +9,6 @@ import Support
 /// BBR needs it too. It leaves its startup phase only after three round trips without a pause in the data, and at the rate of that
 /// phase a session reaches its own limits in every one. Unpaced, the link would overflow the queue for as long as it is busy.
 struct Pacer {
-    /// What the limit does to the bottleneck's queue, if that is the link's own.
-    enum Effect {
-        case unlimited
-        /// The queue stays near its target.
-        case holding
-        /// The limit is clearly below the delivery rate, so the queue must shrink.
-        case draining
-    }
-
     private enum State {
         /// No limit, and none before this time. Can transition to: suspecting.
         case free(until: Instant)
@@ -44,19 +35,12 @@ struct Pacer {
         if case .pacing(let control) = self.state { Int(control.limit) } else { nil }
     }
 
-    var effect: Effect {
-        guard case .pacing(let control) = self.state else { return .unlimited }
-        return control.hasStandingQueue ? .draining : .holding
-    }
-
-    /// - Parameters:
-    ///   - receiveRate: of the other direction. Both rates are in bytes per second.
-    ///   - isDelayForeign: the delay is known not to be the link's own queue, so a limit would not shorten it.
-    mutating func endRound(_ path: TCPSample, rate: Double, receiveRate: Double, isDelayForeign: Bool = false, now: Instant) {
+    /// - Parameter receiveRate: of the other direction. Both rates are in bytes per second.
+    mutating func endRound(_ path: TCPSample, rate: Double, receiveRate: Double, now: Instant) {
         let isDip: Bool = self.isDip(rate, now: now)
         // Two ends with similar rates have similar targets, so each would take the other's queue for its own. Only the slower paces.
         let isSlightlyAhead: Bool = receiveRate < rate && rate < 2 * receiveRate
-        if isSlightlyAhead || isDelayForeign { return self.endTransfer(now: now) }
+        if isSlightlyAhead { return self.endTransfer(now: now) }
         switch self.state {
         case .free where isDip, .suspecting where isDip: break
         case .free(let until):

@@ -6,8 +6,6 @@ struct PacingControl {
     /// The sending rate limit, in bytes per second.
     private(set) var limit: Double
     private(set) var rounds = 0
-    /// The last round's queueing delay was above twice the target.
-    private(set) var hasStandingQueue: Bool = false
 
     /// The bottleneck's smoothed capacity and its first estimate, in bytes per second.
     private var capacity: Double
@@ -28,7 +26,7 @@ struct PacingControl {
         self.firstCapacity = rate
         self.limit = rate
         self.update(path, rate: rate)
-        guard self.hasStandingQueue else { return nil }
+        guard path.roundTrip - self.shortestRoundTrip > self.target(segment: path.segment) * 2 else { return nil }
     }
 
     /// The target queueing delay: above the jitter caused by timers, a long path and single packets. The per-packet term is
@@ -47,7 +45,6 @@ struct PacingControl {
         self.shortestRoundTrip = min(self.shortestRoundTrip, path.shortestRoundTrip)
         let delay = path.roundTrip - self.shortestRoundTrip
         let target = self.target(segment: path.segment)
-        self.hasStandingQueue = delay > target * 2
         let isEmpty: Bool = delay <= target / 2
         // With an empty queue, a low rate only means that little was sent.
         if !isEmpty || rate > self.capacity { self.capacity += (rate - self.capacity) / 4 }

@@ -73,7 +73,8 @@ extension SessionDriver {
         self.linkBytes &+= written
         var load: LinkLoad = self.session.pathLoad()
         if self.carrier == .main, let lane = self.lane, lane.takeWhetherBulkWasSent(), load == .open { load = .full }
-        link.flush(bytes: written, load: load, now: now)
+        if let delay = self.session.takeForeignDelay() { link.limits.choice?.measured(foreignDelay: delay) }
+        if link.flush(bytes: written, load: load, now: now).measuresDelay { self.session.measureForeignDelay() }
         return written >= batch
     }
 
