@@ -258,7 +258,10 @@ package struct Examination: Sendable {
     private func tuning(_ daemon: DaemonFacts, _ congestionControl: String, _ stateDirectory: String) -> [Finding] {
         let process = daemon.status?.process
         let resources = MachineProbe.resources(pid: process?.pid, stateDirectory: stateDirectory)
-        return [MachineDiagnosis.congestion(setting: congestionControl, inUse: process?.congestionControl, resources: resources)]
+        let congestion: Finding = MachineDiagnosis.congestion(
+            setting: congestionControl, inUse: process?.congestionControl, linksOnCubic: process?.linksOnCubic,
+            resources: resources)
+        return [congestion]
             + (process?.offload.map { [MachineDiagnosis.offload($0)] } ?? [])
             + (process?.limitingSysctls ?? []).map(MachineDiagnosis.socketBuffer)
     }

@@ -9,8 +9,12 @@ enum MachineDiagnosis {
     private static let lowDescriptorLimit = 4_096
     private static let expiryNotice = 30 * 86_400.0
 
-    /// - Parameter inUse: what the running daemon reports.
-    static func congestion(setting: String, inUse: String?, resources: ResourceFacts) -> Finding {
+    /// - Parameter inUse: what the running daemon reports, as is `linksOnCubic`.
+    static func congestion(setting: String, inUse: String?, linksOnCubic: Int? = nil, resources: ResourceFacts) -> Finding {
+        if let linksOnCubic {
+            return Finding(
+                .congestion, .ok, "links begin with bbr; cubic serves \(linksOnCubic) now, for a delay that others cause")
+        }
         let wanted = setting == "system" ? nil : setting == "auto" ? "bbr" : setting
         let predicted =
             wanted.flatMap { resources.allowedCongestionControl.contains($0) ? $0 : nil } ?? resources.defaultCongestionControl
