@@ -1,4 +1,4 @@
-"""What pods get on the lines that workers have: mobile, asymmetric and long ones."""
+"""What pods get on the lines that workers have: mobile, asymmetric, long and shared ones."""
 
 import json
 import signal
@@ -22,7 +22,9 @@ TRACES: Path = Path(__file__).resolve().parents[2] / ".build-tools/mahimahi/usr/
 """Recorded by Winstein, Sivaraman and Balakrishnan with the method of "Stochastic Forecasts Achieve High Throughput and Low
 Delay over Cellular Networks" (NSDI 2013), and published with Mahimahi."""
 SIDES: tuple[str, ...] = (PLAIN, WIREGUARD, OURS)
-PORTS: dict[str, int] = {"down": 5201, "up": 5202}
+PORTS: dict[str, int] = {"down": 5201, "up": 5202, "neighbour": 5203}
+NEIGHBOURS_SERVER: str = "10.77.0.3"
+"""At the far end, but no address of the controller, so that no tunnel carries it."""
 PROBES_PER_SECOND: int = 25
 JUMPS: tuple[tuple[int, int], ...] = (
     (40, 15), (5, 25), (5, 25), (40, 45), (5, 45), (40, 25), (10, 45), (5, 25), (5, 25), (40, 25))
@@ -48,6 +50,8 @@ class Line:
     """Each direction in `directions` has this many transfers."""
     directions: tuple[str, ...] = ("down",)
     obstacle: Callable[[], str] = packet_tunnels.obstacle
+    has_neighbour: bool = False
+    """Someone else's transfer shares the first direction. Plain TCP then has one connection, as a link is."""
 
 
 def steady(mbit: float, delay_ms: int, queue_bytes: int) -> Callable[[], list[Step]]:
@@ -75,6 +79,12 @@ LINES: tuple[Line, ...] = (
     Line("dsl", "50 Mbit/s down and 5 up, both saturated", steady(50, 10, 1_500_000), steady(5, 10, 312_500),
          directions=("down", "up")),
     Line("long", "300 Mbit/s and 150 ms", steady(300, 75, 6_000_000), steady(300, 75, 6_000_000), connections=8),
+    Line("shared-down", "30 Mbit/s with a queue of 300 ms, beside a neighbour's download", steady(30, 12, 1_125_000),
+         steady(100, 12, 1_000_000), has_neighbour=True),
+    Line("shared-up", "12 Mbit/s with a queue of 400 ms, beside a neighbour's upload", steady(100, 12, 1_000_000),
+         steady(12, 12, 600_000), directions=("up",), has_neighbour=True),
+    Line("shared-short", "30 Mbit/s with a queue of 16 ms, beside a neighbour's download", steady(30, 12, 60_000),
+         steady(100, 12, 1_000_000), has_neighbour=True),
 )
 
 
@@ -86,6 +96,8 @@ def lay(site: Site, line: Line) -> cable.Network:
     round_trip_ms = sum(steps[0].delay_ms for steps in schedules.values())
     ends = cable.lay(site, line.loss_percent, round_trip_ms=round_trip_ms, schedules=tuple(schedules))
     limit_buffers(ends)
+    if line.has_neighbour:
+        output_of([*ends.far, "ip", "address", "add", f"{NEIGHBOURS_SERVER}/32", "dev", "cable"])
     return ends
 
 
@@ -102,9 +114,17 @@ def _start_side(site: Site, ends: cable.Network, side: str) -> str:
     return pod
 
 
-def _transfer(site: Site, line: Line, direction: str, address: str, seconds: float) -> list[str]:
-    return (f"iperf3 --client {address} --port {PORTS[direction]} --parallel {line.connections} --time {max(1, round(seconds))} "
-            f"--congestion {site.congestion_control} --json {'--reverse' if direction == 'down' else ''}").split()
+def _transfers(site: Site, line: Line, side: str, address: str, seconds: float) -> dict[str, list[str]]:
+    """By the keys of `PORTS`."""
+    def command(key: str, server: str, direction: str, connections: int) -> list[str]:
+        return (f"iperf3 --client {server} --port {PORTS[key]} --parallel {connections} --time {max(1, round(seconds))} "
+                f"--congestion {site.congestion_control} --json {'--reverse' if direction == 'down' else ''}").split()
+
+    connections = 1 if line.has_neighbour and side == PLAIN else line.connections
+    commands = {way: command(way, address, way, connections) for way in line.directions}
+    if line.has_neighbour:
+        commands["neighbour"] = command("neighbour", NEIGHBOURS_SERVER, line.directions[0], 1)
+    return commands
 
 
 def _mbit_received(output: str) -> float:
@@ -119,11 +139,11 @@ def _run(outer: Site, side: str, line: Line, seconds: float) -> dict[str, float]
         ends = lay(site, line)
         address = _start_side(site, ends, side)
         site.children.process("cable").send_signal(signal.SIGUSR1)
-        commands = {way: [*ends.near, *_transfer(site, line, way, address, seconds)] for way in line.directions}
-        transfers = {way: running.enter_context(load.started(command)) for way, command in commands.items()}
+        commands = _transfers(site, line, side, address, seconds)
+        transfers = {key: running.enter_context(load.started([*ends.near, *command])) for key, command in commands.items()}
         prober = load.Load(site.load.program, ends.near)
         probes = prober.run("call", f"{address}:{packet_tunnels.BACKEND_PORT}", PROBES_PER_SECOND, seconds)
-        figures = {direction: _mbit_received(load.output_of(process)) for direction, process in transfers.items()}
+        figures = {key: _mbit_received(load.output_of(process)) for key, process in transfers.items()}
     figures |= {"p50": probes["p50_us"] / 1e3, "p99": probes["p99_us"] / 1e3}
     return {f"line_{line.name}_{key}": value for key, value in figures.items()}
 
@@ -133,9 +153,11 @@ def _measure(line: Line) -> Measure:
         return side(line, seconds)
 
     key = f"line_{line.name}"
+    neighbour = Figure(f"{key}_neighbour", "  the neighbour's transfer", "Mbit/s", more_is_better=True, digits=1)
     return Measure(f"line-{line.name}", f"pods on {line.about}", (
         *(Figure(f"{key}_{way}", f"{line.name}, {line.connections} {way}loads", "Mbit/s", more_is_better=True, digits=1)
           for way in line.directions),
+        *([neighbour] if line.has_neighbour else []),
         Figure(f"{key}_p50", "  round trip beside them, p50", "ms"),
         Figure(f"{key}_p99", "  p99", "ms"),
     ), run, line.obstacle)

@@ -61,8 +61,11 @@ def _goals() -> tuple[Goal, ...]:
         *(Goal(f"pod's request, {loss} % loss, to plain TCP", f"podloss{loss}_to_plain", 1.1, 1.25, of_ratio=False)
           for loss in pod_loss.LOSS_PERCENTS),
         *(Goal(f"pods' downloads, {line.name}, to plain TCP", f"line_{line.name}_down", 0.9, 0.75, at_least=True)
-          for line in access_lines.LINES),
-        *(Goal(f"pod's round trip, {line.name}, to plain TCP", f"line_{line.name}_p50", 0.5, 1) for line in access_lines.LINES),
+          for line in access_lines.LINES if not line.has_neighbour),
+        *(Goal(f"pod's round trip, {line.name}, to plain TCP", f"line_{line.name}_p50", 0.5, 1)
+          for line in access_lines.LINES if not line.has_neighbour),
+        *(Goal(f"pods' share, {line.name}, to plain TCP", f"line_{line.name}_{line.directions[0]}", 0.8, 0.75, at_least=True)
+          for line in access_lines.LINES if line.has_neighbour),
         *(Goal(f"Mbit/s of packets, 0.5 % loss, {count} at once", f"packetloss{count}_mbit", 70, 70, at_least=True, of_ratio=False)
           for count in (1, 8)),
         *(Goal(f"bulk {way}, OpenSSL to BoringSSL", f"tls_{way}1_gbit", 0.85, 0.85, at_least=True) for way in ("up", "down")),

@@ -61,6 +61,8 @@ def test_a_link_whose_round_trip_has_outgrown_bbr_takes_cubic(world, setting, ta
         end = acknowledged() + 12e6
         wait_for("the link has changed, or sent 12 MB", lambda: " cubic " in busiest_link("c1") or acknowledged() > end)
         assert (" cubic " in busiest_link("c1")) == takes_cubic
+        process = world["c1"].ctl("status")["process"]
+        assert (process["congestion_control"], process.get("links_on_cubic")) == (("cubic", 1) if takes_cubic else ("bbr", None))
 
 
 @pytest.mark.long
