@@ -38,7 +38,12 @@ final class FakeSource: AdminSource {
     }
     func exposures() async throws -> [ExposureRow] { [Samples.exposureRow] }
     func streams() async throws -> [StreamRow] { [Samples.streamRow] }
-    func drain(wait: Bool) async throws -> ActionResult { record("drain \(wait)") }
+    func drain(wait: Bool) async throws -> ActionResult {
+        let result = record("drain \(wait)")
+        guard await readiness() == "no turn" else { return result }
+        while !Task.isCancelled { try? await Task.sleep(for: .seconds(1)) }
+        return record("drain cancelled")
+    }
     func undrain() async throws -> ActionResult { record("undrain") }
 
     func reload() async throws -> ActionResult {
@@ -171,6 +176,19 @@ final class FakeSource: AdminSource {
                 socket, "POST /v1/drain HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
             #expect(bare.status == 200)
             #expect(source.told == ["drain false", "drain true", "undrain", "evict k8s-worker-01", "drain false"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(1))) func aCallerThatDisconnectsStopsWaitingForItsTurn() async throws {
+        try await withServer { socket, _, source in
+            source.setReason("no turn")
+            let request = "POST /v1/drain HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"wait\":true}"
+            let caller = try RawHTTP.connect(unix: socket)
+            #expect(write(caller, request, request.utf8.count) == request.utf8.count)
+            while source.told.isEmpty { try await Task.sleep(for: .milliseconds(10)) }
+            close(caller)
+            while source.told.count < 2 { try await Task.sleep(for: .milliseconds(10)) }
+            #expect(source.told == ["drain true", "drain cancelled"])
         }
     }
 

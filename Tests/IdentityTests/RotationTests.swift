@@ -44,4 +44,8 @@ import Testing
         #expect(a.authenticationKey(with: b.publicKey) != c.authenticationKey(with: b.publicKey))
         #expect(a.authenticationKey(with: [1, 2]) == nil)
     }
+
+    @Test(arguments: [0, 1] as [UInt8]) func aPublicKeyOfLowOrderGivesNoKey(coordinate: UInt8) {
+        #expect(PeerKey().authenticationKey(with: [coordinate] + [UInt8](repeating: 0, count: 31)) == nil)
+    }
 }

@@ -62,11 +62,13 @@ struct AdminRoutes {
         let source = source
         let limit = limits.answer
         post("/v1/drain", router) { request, _ in
+            // Hummingbird 2.28 may never stop watching a connection that closes within a body (GHSA-rgp4-jj2h-f9h9).
+            let waits: Bool = try await body(DrainRequest.self, of: request)?.wait ?? false
+            var emptied: Request = request
+            emptied.body = RequestBody(buffer: ByteBuffer())
             // No timeout here: the daemon's drain_timeout bounds the wait. A caller that disconnects stops waiting for its
             // turn.
-            try await request.body.consumeWithCancellationOnInboundClose { bytes in
-                try await source.drain(wait: body(DrainRequest.self, in: bytes)?.wait ?? false)
-            }
+            return try await emptied.body.consumeWithCancellationOnInboundClose { _ in try await source.drain(wait: waits) }
         }
         post("/v1/undrain", router) { _, _ in try await withDeadline(limit) { try await source.undrain() } }
         post("/v1/reload", router) { _, _ in try await withDeadline(limit) { try await source.reload() } }

@@ -42,6 +42,8 @@ package struct PeerKey: Sendable {
         guard let other = try? Curve25519.KeyAgreement.PublicKey(rawRepresentation: publicKey),
             let secret = try? self.key.sharedSecretFromKeyAgreement(with: other)
         else { return nil }
+        // A key of low order gives a secret of zeros, which anyone can compute (RFC 7748, 6.1). swift-crypto 4 does not check.
+        guard secret.withUnsafeBytes({ $0.reduce(0, |) }) != 0 else { return nil }
         return AuthenticationKey(tokenID: Self.tokenID, material: SymmetricKey(data: secret), purpose: .peerKey)
     }
 }
