@@ -1,4 +1,5 @@
 import TestKit
+import Testing
 
 /// The configuration of a `ServerGroup`.
 struct GroupSetup: Sendable {
@@ -257,8 +258,15 @@ struct ServerGroup: Sendable {
         return server
     }
 
-    /// Whether an open was hedged because a server was busy, which makes the active server unpredictable.
-    func hasHedged() async throws -> Bool { try await self.hedgedOpens() > 0 }
+    /// Whether an open was hedged because a server was busy, which makes the active server unpredictable. The caller then skips
+    /// a check, so the run reports a known issue. A release build cannot turn hedging off.
+    func hasHedged(at location: SourceLocation = #_sourceLocation) async throws -> Bool {
+        guard try await self.hedgedOpens() > 0 else { return false }
+        withKnownIssue("a check is skipped", sourceLocation: location) {
+            Issue.record("an open was hedged", sourceLocation: location)
+        }
+        return true
+    }
 
     private func hedgedOpens() async throws -> Double {
         try await self.clientAdmin.requiredMetric("gotunnel_hedged_opens_total{stage=\"accept\"}")
