@@ -133,6 +133,7 @@ import Testing
         ("ct state vmap { invalid : drop, established : accept }", true), ("iifname vmap { \"eth0\" : jump own }", false),
         ("icmp type echo-request limit rate 5/second accept", true), ("tcp dport @open accept", false),
         ("ip saddr . tcp dport { 192.0.2.1 . 17000 } accept", false), ("log prefix \"accept \" reject\naccept", true),
+        ("meta mark & 0x0000ffff == 0x00001000 accept", true), ("meta mark & 0x0000ffff != 0x00001000 accept", false),
     ])
     func nftables(rules: String, blocks: Bool) {
         let chains = "chain input {\ntype filter hook input priority filter; policy drop;\n\(rules)\n}\nchain own {\naccept\n}"

@@ -114,7 +114,7 @@ struct FleetSummary {
     }
 
     private func absence(of row: NodeRow) -> String {
-        if row.role == .other { return "it runs no gotunnel" }
+        if row.role == .other { return "it has not joined gotunnel, or was removed" }
         guard row.state == .online else { return "it is \(row.state.rawValue)" }
         guard let answer = self.answers[row.id] else { return "time ran out; raise --timeout, or run gotunnelctl doctor NAME" }
         return answer.refusal ?? "its answer is empty"

@@ -82,6 +82,13 @@ extension FilterTable {
                 if rest.first == "vmap", let map = rest.dropFirst().first, map.hasPrefix("{") {
                     return Self.expand(map, of: field, rule)
                 }
+                // As in the rule that doctor prints for intercepted connections: `meta mark & 0x0000ffff == 0x00001000`.
+                if field == .mark, case let parts = Array(rest.prefix(4)), parts.count == 4, parts[0] == "&" {
+                    rule.conditions.append(
+                        Condition(field: .mark, values: ["\(parts[3])/\(parts[1])"], isNegated: parts[2] == "!="))
+                    rest.removeFirst(4)
+                    continue
+                }
                 let isNegated = rest.first == "!="
                 if isNegated { rest.removeFirst() }
                 // A concatenation, or a named map.
