@@ -10,14 +10,14 @@ import TunnelWire
     private func strays(
         node: String, claims: [String: String], isLinkSource: Bool = false, isNeighbour: Bool = false,
         earlier: [IPAddress: String] = [:],
-        isOffline: Bool = false
+        isEnrolled: Bool = false
     ) throws -> StrayNodes {
         let shared = try claims.mapValues { text in
             [RouteClaims.SharedAddress(try #require(IPAddress(text)?.node), isLinkSource: isLinkSource)]
         }
         return StrayNodes(
             nodes: [Node(name: "pi", addresses: [try #require(Host(node))])], sharedAddresses: shared, earlier: earlier,
-            isOffline: { _ in isOffline }, isNeighbour: { _ in isNeighbour })
+            isEnrolled: { _ in isEnrolled }, isNeighbour: { _ in isNeighbour })
     }
 
     @Test(arguments: [
@@ -51,11 +51,11 @@ import TunnelWire
         #expect(strays.guarded(answers: answer.map { [address: $0] } ?? [:]) == (isGuarded ? [address: "w1"] : [:]))
     }
 
-    @Test(arguments: ["192.168.1.10", "198.51.100.7"]) func aNodeStaysGuardedOnlyWhileItsWorkerIsOffline(node: String) throws {
+    @Test(arguments: ["192.168.1.10", "198.51.100.7"]) func aNodeStaysGuardedUntilItsWorkerIsRemoved(node: String) throws {
         let earlier = [try #require(IPAddress(node)): "w1"]
-        #expect(try self.strays(node: node, claims: [:], earlier: earlier, isOffline: true).guarded(answers: [:]) == earlier)
-        #expect(try self.strays(node: node, claims: [:], earlier: earlier, isOffline: false).guarded(answers: [:]).isEmpty)
-        #expect(try self.strays(node: "10.9.9.9", claims: [:], earlier: earlier, isOffline: true).guarded(answers: [:]).isEmpty)
+        #expect(try self.strays(node: node, claims: [:], earlier: earlier, isEnrolled: true).guarded(answers: [:]) == earlier)
+        #expect(try self.strays(node: node, claims: [:], earlier: earlier, isEnrolled: false).guarded(answers: [:]).isEmpty)
+        #expect(try self.strays(node: "10.9.9.9", claims: [:], earlier: earlier, isEnrolled: true).guarded(answers: [:]).isEmpty)
     }
 
     @Test func theClaimsSurviveTheWireUpToTheirLimit() throws {

@@ -49,7 +49,7 @@ import Testing
     }
 
     /// A queue serves each sender by its part of it.
-    @Test func itsQueueMayBeAsLongAsTheForeignDelay() throws {
+    @Test func itsQueueGrowsWithTheForeignDelay() throws {
         var path = try QueuedPath(megabits: 5, roundTrip: 40)
         try path.run(seconds: 2)
         path.directions[1].delay += .milliseconds(300)

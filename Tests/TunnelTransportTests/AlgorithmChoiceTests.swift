@@ -9,6 +9,7 @@ import Testing
     private var now = Instant(nanoseconds: 0)
     private var measurements: [Instant] = []
     private var slowStarts = 0
+    private var isDataWaiting = true
 
     init() { self.run(rounds: 10, roundTrip: 35, foreign: 0) }
 
@@ -25,7 +26,8 @@ import Testing
         for _ in 0..<rounds {
             self.now = self.now + path.roundTrip
             let round = ConnectionEstimator.Round(path: path, rate: 1e6, receiveRate: received * 1e6, hasLoss: hasLoss)
-            let actions = self.choice.endRound(round, now: self.now)
+            self.choice.endCubicIfDue(now: self.now)
+            let actions = self.choice.endRound(round, isDataWaiting: self.isDataWaiting, now: self.now)
             if actions.restartsSlowStart { self.slowStarts += 1 }
             guard actions.measuresDelay else { continue }
             self.measurements.append(self.now)
@@ -59,6 +61,27 @@ import Testing
             self.run(rounds: 2, roundTrip: 90, foreign: 40)
         }
         #expect(self.measurements.isEmpty)
+    }
+
+    @Test mutating func aLinkThatCarriesAllItIsGivenIsNotPaused() {
+        self.isDataWaiting = false
+        self.run(rounds: 100, roundTrip: 250, foreign: 200)
+        #expect(self.measurements.isEmpty)
+    }
+
+    @Test mutating func anIdleLinkReturnsToBBR() {
+        var limits = LinkLimits()
+        self.meetNeighbour()
+        limits.choice = self.choice
+        limits.wrote(isFull: false, now: self.now + .seconds(29))
+        #expect(limits.hasChangedToCubic)
+        limits.wrote(isFull: false, now: self.now + .seconds(30))
+        #expect(!limits.hasChangedToCubic)
+    }
+
+    @Test mutating func aTransferThatBeginsBesideAFullQueueGetsCubic() {
+        self.now = self.now + .seconds(60)
+        #expect(self.run(rounds: 5, roundTrip: 400, foreign: 360, hasLoss: true) == .cubic)
     }
 
     @Test mutating func slowStartLastsWhileItsShareIsLowAndNothingIsLost() {

@@ -36,6 +36,8 @@ struct InFlightLimit: Sendable {
     private static let markSpacing: UInt64 = 16 << 10
     /// Covers delayed ACKs, and a busy process at either end.
     private static let leastAllowance = Duration.milliseconds(100)
+    /// Three sessions on one line each see twice their own queue, and stop only here.
+    private static let largestShare: Duration = .milliseconds(300)
     /// A longer foreign delay is taken for a neighbour's queue.
     private static let sharedQueue: Duration = .milliseconds(70)
     /// How often the path is measured again while the limit holds data back.
@@ -62,11 +64,15 @@ struct InFlightLimit: Sendable {
     /// What the path takes beyond its shortest round trip while this session queues nothing.
     private var foreignDelay: Duration { (self.baseRoundTrip ?? .zero) - (self.shortestRoundTrip ?? .zero) }
 
-    /// The session's own queue may last two round trips, which lets TCP repair a loss without running dry, and the limit grow faster
-    /// than slow start. It may also be as long as the foreign delay, which gives it half of a line whose queue a neighbour fills.
-    /// With any more, two ends that each count the other's queue would drive each other up.
+    /// Two more round trips let TCP repair a loss without running dry, and the limit grow faster than slow start.
     private var target: Duration {
-        (self.baseRoundTrip ?? .zero) + max(Self.leastAllowance, (self.shortestRoundTrip ?? .zero) * 2, self.foreignDelay)
+        (self.baseRoundTrip ?? .zero) + max(Self.leastAllowance, (self.shortestRoundTrip ?? .zero) * 2, self.shareOfQueue)
+    }
+
+    /// A queue serves each sender by its part of it, so beside a neighbour that keeps 200 ms in it, this session keeps 170 ms. It
+    /// stays below the foreign delay, because that may be another session's queue, and the two would drive each other up.
+    private var shareOfQueue: Duration {
+        min(Self.leastAllowance + (self.foreignDelay - Self.leastAllowance) * 0.7, Self.largestShare)
     }
 
     /// Whether a full frame would take much of the target round trip.

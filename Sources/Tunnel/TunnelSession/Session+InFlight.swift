@@ -3,6 +3,8 @@ import Support
 /// What the session's limit on data in flight means for its link.
 package enum LinkLoad: Sendable {
     case open
+    /// Nothing waits, but the link carries large packets, whose senders' own windows may fill a router's queue.
+    case carryingBulk
     /// The session holds data back, although the socket may have room.
     case full
     /// Like `full`, but the limit is so low that the socket never becomes unwritable.
@@ -38,7 +40,7 @@ extension Session {
 
     mutating func noteSentUnsequenced(bytes: Int) {
         self.unsequencedBytes.sent &+= UInt64(bytes)
-        guard self.configuration.isLowLatency else { return }
+        guard self.configuration.isLowLatency || self.inFlight.isMeasurementWanted else { return }
         self.unsequenced.add(bytes)
         if self.unsequenced.uncovered >= self.inFlight.confirmationSpacing { self.heartbeat.probe() }
     }

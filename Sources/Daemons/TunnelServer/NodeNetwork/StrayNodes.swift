@@ -20,8 +20,8 @@ struct StrayNodes {
     let sharedAddresses: [String: [RouteClaims.SharedAddress]]
     /// The last value of `guarded`.
     let earlier: [IPAddress: String]
-    /// Whether a worker has a node address and no link. It then claims nothing, but the overlay is still sent to its Node.
-    let isOffline: (String) -> Bool
+    /// Whether a worker still has a node address. It claims nothing while it is offline or being upgraded, but its Node stays.
+    let isEnrolled: (String) -> Bool
     /// Whether an address is in a subnet of this controller.
     let isNeighbour: (IPAddress) -> Bool
 
@@ -66,7 +66,7 @@ struct StrayNodes {
 
     private func suspect(at address: IPAddress) -> String? {
         self.claims(to: address).filter { $0.value.isLinkSource || address.isPrivate }.keys.min()
-            ?? self.earlier[address].flatMap { self.isOffline($0) ? $0 : nil }
+            ?? self.earlier[address].flatMap { self.isEnrolled($0) ? $0 : nil }
     }
 
     /// By the workers' names. A Node at 192.168.1.10 beside this controller is not the worker with that address in a distant home.
@@ -93,7 +93,7 @@ extension StrayNodes {
         }
         self.init(
             nodes: nodes, sharedAddresses: shared, earlier: earlier,
-            isOffline: { records.nodeAddress(of: .worker($0)) != nil && routing.packetCarriers(of: $0).isEmpty },
+            isEnrolled: { records.nodeAddress(of: .worker($0)) != nil },
             isNeighbour: MachineNetworks.isOnLink)
     }
 }

@@ -51,7 +51,11 @@ struct AlgorithmChoice {
         self.isMeasurementNew = true
     }
 
-    mutating func endRound(_ round: ConnectionEstimator.Round, now: Instant) -> Actions {
+    /// Call after each write, because an idle link has no rounds.
+    mutating func endCubicIfDue(now: Instant) { if let cubicUntil, now >= cubicUntil { self.cubicUntil = nil } }
+
+    /// - Parameter isDataWaiting: otherwise the link carries all that it is given, such as a video call, and is not paused.
+    mutating func endRound(_ round: ConnectionEstimator.Round, isDataWaiting: Bool, now: Instant) -> Actions {
         self.rate += (round.rate - self.rate) / 2
         let isLossy: Bool = self.loss.isPresent(after: round, now: now)
         let delay: Duration = round.path.roundTrip - round.path.shortestRoundTrip
@@ -68,12 +72,12 @@ struct AlgorithmChoice {
                 self.cubicUntil = now + Self.cubicTime
             }
             self.nextMeasurement = now + self.measuringInterval.next()
-        } else if self.longRounds >= Self.longRoundsBeforeMeasuring, mayTakeCubic, now >= self.nextMeasurement {
+        } else if self.longRounds >= Self.longRoundsBeforeMeasuring, isDataWaiting, mayTakeCubic, now >= self.nextMeasurement {
             if now > self.nextMeasurement + Self.longestMeasuringInterval { self.measuringInterval.reset() }
             self.nextMeasurement = now + Self.longestMeasuringInterval
             actions.measuresDelay = true
         }
-        if let cubicUntil, now >= cubicUntil || isLossy || self.rate < round.receiveRate { self.cubicUntil = nil }
+        if isLossy || self.rate < round.receiveRate { self.cubicUntil = nil }
 
         // A queue serves each sender by its part of it, and CUBIC alone needs a minute to catch up with one that filled it first.
         let hasLowShare: Bool = delay - self.foreignDelay < self.foreignDelay * Self.lowShare

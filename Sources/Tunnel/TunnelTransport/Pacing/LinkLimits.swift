@@ -28,8 +28,10 @@ struct LinkLimits {
         self.estimator.wrote(count, isFull: isBacklogged, capacity: self.unsent.bytes, now: now)
         self.unsent.follow(self.estimator.drainRate)
         if self.estimator.endTransferIfIdle(now: now) { self.pacer.endTransfer(now: now) }
+        self.choice?.endCubicIfDue(now: now)
         guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return .init() }
-        let actions: AlgorithmChoice.Actions = self.choice?.endRound(round, now: now) ?? .init()
+        let isWaiting: Bool = !isWritable || load != .carryingBulk || unsentBytes() > UnsentBound.range.lowerBound
+        let actions: AlgorithmChoice.Actions = self.choice?.endRound(round, isDataWaiting: isWaiting, now: now) ?? .init()
         if self.hasChangedToCubic {
             // The delay is foreign, so a limit would not shorten it.
             self.pacer.endTransfer(now: now)

@@ -19,6 +19,8 @@ struct RandomLoss {
 
     mutating func isPresent(after round: ConnectionEstimator.Round, now: Instant) -> Bool {
         let roundTrip: Duration = round.path.roundTrip
+        // A transfer that begins beside a full queue has seen no short round trip of its own.
+        if now >= self.shortest.until + Self.memory { self.shortest.current = round.path.shortestRoundTrip }
         if now >= self.shortest.until { self.shortest = (roundTrip, self.shortest.current, now + Self.memory) }
         self.shortest.current = min(self.shortest.current, roundTrip)
         // By the end of a round with a loss, the senders have already shortened the queue.

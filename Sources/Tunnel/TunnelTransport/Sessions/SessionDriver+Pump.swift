@@ -72,7 +72,7 @@ extension SessionDriver {
         self.environment.metrics.bytesOut.increment(by: written)
         self.linkBytes &+= written
         var load: LinkLoad = self.session.pathLoad()
-        if self.carrier == .main, let lane = self.lane, lane.takeWhetherBulkWasSent(), load == .open { load = .full }
+        if self.carrier == .main, let lane = self.lane, lane.takeWhetherBulkWasSent(), load == .open { load = .carryingBulk }
         if let delay = self.session.takeForeignDelay() { link.limits.choice?.measured(foreignDelay: delay) }
         if link.flush(bytes: written, load: load, now: now).measuresDelay { self.session.measureForeignDelay() }
         return written >= batch
