@@ -72,6 +72,32 @@ import Testing
         }
     }
 
+    /// A second worker on the line empties its part of the queue for a moment, whenever it measures.
+    @Test(arguments: [false, true]) func aFewEarlyACKsRaiseItOnlyUnderContention(isContended: Bool) {
+        var limit = InFlightLimit(isEnforced: true)
+        var now = Instant.start
+        var count: UInt64 = 0
+        func deliver(_ bytes: UInt64, in milliseconds: Int) {
+            limit.sentData(sent: count + bytes, acknowledged: count, now: now)
+            now = now + .milliseconds(milliseconds)
+            _ = limit.acknowledged(count + bytes, before: count, sent: count + bytes, now: now)
+            count += bytes
+        }
+
+        deliver(20_000, in: 30)
+        limit.isMeasurementWanted = true
+        deliver(400_000, in: 400)
+        limit.pingAnswered(sentAt: now, now: now + .milliseconds(230))
+        now = now + .milliseconds(230)
+        if isContended { limit.noteContention(now: now) }
+        deliver(400_000, in: 400)
+        let before = limit.bytes
+        deliver(400_000, in: 240)
+        #expect((limit.bytes > before + before / 10) == isContended, "\(before), then \(limit.bytes)")
+        for _ in 0..<6 { deliver(400_000, in: 240) }
+        #expect(limit.bytes > before + before / 2)
+    }
+
     @Test func twoBusyEndsDoNotDriveEachOthersQueuesUp() throws {
         var path = try QueuedPath(megabits: 5, roundTrip: 40)
         path.directions[1].isBusy = true

@@ -9,6 +9,7 @@ import Testing
     private var now = Instant(nanoseconds: 0)
     private var measurements: [Instant] = []
     private var slowStarts = 0
+    private var contentionReports = 0
     private var isDataWaiting = true
 
     init() { self.run(rounds: 10, roundTrip: 35, foreign: 0) }
@@ -22,13 +23,14 @@ import Testing
         let path = TCPSample(
             roundTrip: .milliseconds(roundTrip), shortestRoundTrip: .milliseconds(30), delivered: 0, segment: 1_448,
             congestionWindow: 100_000)
-        self.slowStarts = 0
+        (self.slowStarts, self.contentionReports) = (0, 0)
         for _ in 0..<rounds {
             self.now = self.now + path.roundTrip
             let round = ConnectionEstimator.Round(path: path, rate: 1e6, receiveRate: received * 1e6, hasLoss: hasLoss)
             self.choice.endCubicIfDue(now: self.now)
             let actions = self.choice.endRound(round, isDataWaiting: self.isDataWaiting, now: self.now)
             if actions.restartsSlowStart { self.slowStarts += 1 }
+            if actions.reportsContention { self.contentionReports += 1 }
             guard actions.measuresDelay else { continue }
             self.measurements.append(self.now)
             self.choice.measured(foreignDelay: .milliseconds(foreign))
@@ -92,6 +94,17 @@ import Testing
         #expect(self.slowStarts == 0)
         self.run(rounds: 3, roundTrip: 380, foreign: 200)
         #expect(self.slowStarts == 0)
+    }
+
+    @Test mutating func contentionIsReportedAtTheChangeToCubicAndAtEachOverflow() {
+        self.run(rounds: 1, roundTrip: 60, foreign: 0, hasLoss: true)
+        #expect(self.contentionReports == 0)
+        self.meetNeighbour()
+        #expect(self.contentionReports == 1)
+        self.run(rounds: 50, roundTrip: 400, foreign: 200)
+        #expect(self.contentionReports == 0)
+        self.run(rounds: 1, roundTrip: 400, foreign: 200, hasLoss: true)
+        #expect(self.contentionReports == 1)
     }
 
     /// The round that reports an overflow already has the shorter queue.

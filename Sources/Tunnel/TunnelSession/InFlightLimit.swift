@@ -29,6 +29,20 @@ struct InFlightLimit: Sendable {
         case pinging(since: Instant, rate: Double)
     }
 
+    /// The slowest ACK of the last one to two target round trips.
+    private struct SlowestRoundTrip: Sendable {
+        private var current: Duration = .zero
+        private var previous: Duration = .zero
+        private var currentUntil: Instant = .distantPast
+
+        var value: Duration { max(self.current, self.previous) }
+
+        mutating func note(_ roundTrip: Duration, period: Duration, now: Instant) {
+            if now >= self.currentUntil { (self.previous, self.current, self.currentUntil) = (self.current, .zero, now + period) }
+            self.current = max(self.current, roundTrip)
+        }
+    }
+
     /// This many bytes take a second at 1 Mbit/s, and are no less than a stream's first two windows.
     static let initial = 128 << 10
     /// Two TLS records: the other end can acknowledge only whole ones.
@@ -36,10 +50,12 @@ struct InFlightLimit: Sendable {
     private static let markSpacing: UInt64 = 16 << 10
     /// Covers delayed ACKs, and a busy process at either end.
     private static let leastAllowance = Duration.milliseconds(100)
-    /// Three sessions on one line each see twice their own queue, and stop only here.
+    /// Sessions on one line each take the others' queues for a foreign delay, and drive each other up to this.
     private static let largestShare: Duration = .milliseconds(300)
     /// A longer foreign delay is taken for a neighbour's queue.
     private static let sharedQueue: Duration = .milliseconds(70)
+    /// A neighbour's transfer makes the queue overflow about this often.
+    private static let contentionTime: Duration = .seconds(12)
     /// How often the path is measured again while the limit holds data back.
     private static let measuringInterval = Duration.seconds(10)
 
@@ -49,6 +65,9 @@ struct InFlightLimit: Sendable {
     /// The shortest since the path was last measured. It includes the queues of others.
     private var baseRoundTrip: Duration?
     private var measuredAt = Instant.distantPast
+    private var slowest = SlowestRoundTrip()
+    /// Until then, the queue counts as one that a neighbour makes overflow.
+    private var contendedUntil: Instant = .distantPast
     private var phase = Phase.sending
     /// Unacknowledged, oldest first.
     private var marks: Deque<Mark> = []
@@ -69,11 +88,9 @@ struct InFlightLimit: Sendable {
         (self.baseRoundTrip ?? .zero) + max(Self.leastAllowance, (self.shortestRoundTrip ?? .zero) * 2, self.shareOfQueue)
     }
 
-    /// A queue serves each sender by its part of it, so beside a neighbour that keeps 200 ms in it, this session keeps 170 ms. It
-    /// stays below the foreign delay, because that may be another session's queue, and the two would drive each other up.
-    private var shareOfQueue: Duration {
-        min(Self.leastAllowance + (self.foreignDelay - Self.leastAllowance) * 0.7, Self.largestShare)
-    }
+    /// A queue serves each sender by its part of it, so beside a neighbour that keeps 200 ms in it, this session keeps 220 ms. The
+    /// tenth on top makes up for its pauses.
+    private var shareOfQueue: Duration { min(self.foreignDelay * 1.1, Self.largestShare) }
 
     /// Whether a full frame would take much of the target round trip.
     var isNarrow: Bool { self.bytes < Self.initial }
@@ -100,6 +117,8 @@ struct InFlightLimit: Sendable {
         self.newForeignDelay = nil
     }
 
+    mutating func noteContention(now: Instant) { self.contendedUntil = now + Self.contentionTime }
+
     /// Call after each new DATA frame, with the session's counts.
     mutating func sentData(sent: UInt64, acknowledged: UInt64, now: Instant) {
         if let last = self.marks.last, sent - last.sent < Self.markSpacing { return }
@@ -116,7 +135,7 @@ struct InFlightLimit: Sendable {
         var newest: Mark?
         while let mark = self.marks.first, mark.sent <= count { newest = self.marks.popFirst() }
         guard case .draining(let start, let end) = self.phase else {
-            if let newest { self.raise(delivered: Double(count - newest.acknowledged), in: now - newest.time) }
+            if let newest { self.raise(delivered: Double(count - newest.acknowledged), in: now - newest.time, now: now) }
             return false
         }
         guard count >= end else { return false }
@@ -135,6 +154,7 @@ struct InFlightLimit: Sendable {
         self.fit(to: rate)
         self.isMeasurementWanted = false
         self.newForeignDelay = self.foreignDelay
+        self.slowest = SlowestRoundTrip()
     }
 
     private func needsMeasuring(waited: Duration, unacknowledged: UInt64, now: Instant) -> Bool {
@@ -149,9 +169,14 @@ struct InFlightLimit: Sendable {
         return unacknowledged >= self.bytes && waited > target * 0.75 && now - self.measuredAt >= Self.measuringInterval
     }
 
-    private mutating func raise(delivered: Double, in roundTrip: Duration) {
+    private mutating func raise(delivered: Double, in roundTrip: Duration, now: Instant) {
         self.note(roundTrip: roundTrip)
-        let taken = roundTrip.inSeconds
+        self.slowest.note(roundTrip, period: self.target, now: now)
+        // While a second worker on this line pauses to measure, ACKs come early. A limit that rose by them would be that worker's
+        // next foreign delay, and so on, until the queue is full. But a neighbour that has slowed down after an overflow soon takes
+        // the room back, so that room is taken at once.
+        let mayBeAnotherSession: Bool = self.foreignDelay > Self.sharedQueue && now >= self.contendedUntil
+        let taken = (mayBeAnotherSession ? self.slowest.value : roundTrip).inSeconds
         let target = self.target.inSeconds
         // A short burst may pass a shaper at any speed, so it justifies only four times as much.
         if taken <= target { self.bytes = max(self.bytes, Int(delivered * target / max(taken, target / 4))) }

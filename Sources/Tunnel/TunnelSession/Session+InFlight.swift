@@ -24,6 +24,9 @@ extension Session {
     /// Pauses for a round trip. `takeForeignDelay` then has the result.
     package mutating func measureForeignDelay() { self.inFlight.isMeasurementWanted = true }
 
+    /// Call when the link finds that another sender fills the queue.
+    package mutating func noteContention(now: Instant) { self.inFlight.noteContention(now: now) }
+
     /// By how much a round trip exceeded the shortest when this session had nothing queued. Nil if there is no new measurement.
     package mutating func takeForeignDelay() -> Duration? { self.inFlight.newForeignDelay.take() }
 

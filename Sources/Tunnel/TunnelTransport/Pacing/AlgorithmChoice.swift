@@ -18,6 +18,8 @@ struct AlgorithmChoice {
         /// Have the session measure the foreign delay, and pass it to `measured`.
         var measuresDelay: Bool = false
         var restartsSlowStart: Bool = false
+        /// Tell the session that the link has just changed to CUBIC, or that the queue has overflowed since.
+        var reportsContention: Bool = false
     }
 
     /// BBR then gets another try, unless a later measurement has found a foreign delay too.
@@ -64,6 +66,7 @@ struct AlgorithmChoice {
         // CUBIC's queue slows the other direction down, so that must be the lesser one by far.
         let mayTakeCubic: Bool = !isLossy && self.rate > 2 * round.receiveRate
 
+        let before: Algorithm = self.algorithm
         var actions = Actions()
         if self.isMeasurementNew {
             self.isMeasurementNew = false
@@ -82,6 +85,7 @@ struct AlgorithmChoice {
         // A queue serves each sender by its part of it, and CUBIC alone needs a minute to catch up with one that filled it first.
         let hasLowShare: Bool = delay - self.foreignDelay < self.foreignDelay * Self.lowShare
         actions.restartsSlowStart = self.algorithm == .cubic && hasLowShare && !round.hasLoss
+        actions.reportsContention = self.algorithm == .cubic && (before == .bbr || round.hasLoss)
         return actions
     }
 }
