@@ -6,7 +6,7 @@ extension Integration {
     @Suite struct GroupDrainTests {
         @Test func newConnectionsGoElsewhereAndOldStreamsFinish() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true)) { group in
-                let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
+                let (active, standby, third) = try await group.roles()
                 let old = try await CountedStream.open(3, port: group.forward)
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()
@@ -46,7 +46,7 @@ extension Integration {
 
         @Test func theThirdTakesOverFromTwoThatAreDrained() async throws {
             try await ServerGroup.with { group in
-                let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
+                let (active, standby, third) = try await group.roles()
                 let old = try await CountedStream.open(2, port: group.forward)
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()

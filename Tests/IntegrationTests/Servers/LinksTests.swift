@@ -7,7 +7,7 @@ extension Integration {
         @Test func twoOfThreeServersAreLinked() async throws {
             try await ServerGroup.with(GroupSetup(hasExposure: true)) { group in
                 let streams = try await CountedStream.open(2, port: group.forward)
-                let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
+                let (active, standby, third) = try await group.roles()
                 #expect(try await group.link(to: active)["state"].text == "active")
                 #expect(try await group.link(to: standby)["state"].text == "standby")
                 for server in [active, standby] {

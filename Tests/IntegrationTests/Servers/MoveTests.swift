@@ -6,7 +6,7 @@ extension Integration {
     @Suite struct MoveTests {
         @Test func toAServerThatIsLinkedAndToOneThatIsNot() async throws {
             try await ServerGroup.with(GroupSetup(isHedging: false)) { group in
-                let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
+                let (active, standby, third) = try await group.roles()
                 let old = try await CountedStream.open(2, port: group.forward)
                 let arrivals = try await Newcomers.during(port: group.forward) { newcomers in
                     newcomers.mark()

@@ -10,7 +10,7 @@ extension Integration {
     @Suite struct ServerFailureTests {
         @Test func aKilledServerIsNotMissed() async throws {
             try await ServerGroup.with { group in
-                let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
+                let (active, standby, third) = try await group.roles()
                 let lost = try await group.streams(3, at: active)
                 try await group.move(to: standby)
                 let kept = try await group.streams(3, at: standby)
@@ -107,7 +107,7 @@ extension Integration {
         @Test func aServerIsToldOfASessionThatWasGivenUp() async throws {
             let client = "heartbeat_interval: 150ms\nheartbeat_timeout: 600ms\nresume_window: [500ms, 5m]"
             try await ServerGroup.with(GroupSetup(client: client)) { group in
-                let (active, standby, third) = (try await group.active(), try await group.standby(), try await group.third())
+                let (active, standby, third) = try await group.roles()
                 let lost = try await group.streams(3, at: active)
                 try active.signal(SIGSTOP)
                 // A process stops only when one of its threads has taken the signal, so a stream that ends at once may end whole.

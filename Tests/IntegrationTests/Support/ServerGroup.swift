@@ -216,13 +216,19 @@ struct ServerGroup: Sendable {
         return other
     }
 
-    /// The unlinked server, if two of three are linked.
+    /// The unlinked server, once two of three are linked. After a slow handshake the client has dialled all three, and it retires
+    /// the surplus link only after a minute.
     func third() async throws -> GroupServer {
-        let linked = try await self.linked()
-        guard let other = self.servers.first(where: { server in !linked.contains { $0 === server } }), linked.count == 2 else {
-            throw TestError("expected two of three servers to be linked, got \(linked.map(\.name))")
+        try await eventually("two of three servers to be linked", within: .seconds(90)) {
+            let linked = try await self.linked()
+            guard linked.count == 2 else { throw TestError("linked: \(linked.map(\.name))") }
+            return self.servers.first { server in !linked.contains { $0 === server } }
         }
-        return other
+    }
+
+    func roles() async throws -> (active: GroupServer, standby: GroupServer, third: GroupServer) {
+        let third = try await self.third()
+        return (try await self.active(), try await self.standby(), third)
     }
 
     /// Waits until exactly these servers have a link.
