@@ -11,6 +11,7 @@ import Testing
     private var slowStarts = 0
     private var contentionReports = 0
     private var isDataWaiting = true
+    private var siblings = 0.0
 
     init() { self.run(rounds: 10, roundTrip: 35, foreign: 0) }
 
@@ -28,7 +29,8 @@ import Testing
             self.now = self.now + path.roundTrip
             let round = ConnectionEstimator.Round(path: path, rate: 1e6, receiveRate: received * 1e6, hasLoss: hasLoss)
             self.choice.endCubicIfDue(now: self.now)
-            let actions = self.choice.endRound(round, isDataWaiting: self.isDataWaiting, now: self.now)
+            let actions = self.choice.endRound(
+                round, isDataWaiting: self.isDataWaiting, siblingRate: self.siblings * 1e6, now: self.now)
             if actions.restartsSlowStart { self.slowStarts += 1 }
             if actions.reportsContention { self.contentionReports += 1 }
             guard actions.measuresDelay else { continue }
@@ -134,6 +136,25 @@ import Testing
         #expect(self.meetNeighbour(received: 0.6) == .bbr)
         #expect(self.meetNeighbour(received: 0.1) == .cubic)
         #expect(self.run(rounds: 1, roundTrip: 100, foreign: 70, received: 2) == .bbr)
+    }
+
+    @Test mutating func onlyAWorkersFarBusiestLinkGetsCubic() {
+        self.siblings = 0.6
+        #expect(self.meetNeighbour() == .bbr)
+        #expect(self.measurements.isEmpty)
+        self.siblings = 0.1
+        #expect(self.meetNeighbour() == .cubic)
+        self.siblings = 2
+        #expect(self.run(rounds: 1, roundTrip: 250, foreign: 200) == .bbr)
+    }
+
+    @Test func aLinkCountsOnTheUplinkUntilItIsIdle() {
+        var uplink = UplinkRates()
+        let (one, two, three) = (ObjectIdentifier(Int.self), ObjectIdentifier(Bool.self), ObjectIdentifier(Double.self))
+        #expect(uplink.others(beside: one, at: 1, now: self.now) == 0)
+        #expect(uplink.others(beside: two, at: 20, now: self.now + .seconds(1)) == 1)
+        #expect(uplink.others(beside: three, at: 300, now: self.now + .seconds(1)) == 21)
+        #expect(uplink.others(beside: three, at: 300, now: self.now + .seconds(2)) == 20)
     }
 
     /// As with `congestion_control: bbr`, or where the kernel refuses CUBIC.

@@ -79,7 +79,7 @@ package final class GotunnelClient: Service {
         let worker = try await loop.submit {
             let dialer = proof.dialer(settings, party: party, eventLoop: loop)
             let environment = TransportEnvironment(
-                eventLoop: loop, budget: budget, metrics: metrics, isHedging: !Faults.isOn(.hedgingOff))
+                eventLoop: loop, budget: budget, metrics: metrics, isHedging: !Faults.isOn(.hedgingOff), linksShareUplink: true)
             LoopLag.watch(environment)
             let worker = ClientLoop(
                 settings: settings, dialer: dialer, state: state, exposures: exposures, environment: environment,

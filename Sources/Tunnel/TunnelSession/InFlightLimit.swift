@@ -38,7 +38,11 @@ struct InFlightLimit: Sendable {
         var value: Duration { max(self.current, self.previous) }
 
         mutating func note(_ roundTrip: Duration, period: Duration, now: Instant) {
-            if now >= self.currentUntil { (self.previous, self.current, self.currentUntil) = (self.current, .zero, now + period) }
+            if now >= self.currentUntil {
+                self.previous = self.current
+                self.current = .zero
+                self.currentUntil = now + period
+            }
             self.current = max(self.current, roundTrip)
         }
     }

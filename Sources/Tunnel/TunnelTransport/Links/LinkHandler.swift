@@ -137,7 +137,9 @@ final class LinkHandler: ChannelInboundHandler {
 
     /// Flushes pending writes. `bytes` is the size of the frames written, used to measure the link's rate.
     @discardableResult
-    func flush(bytes: Int = 0, load: LinkLoad = .open, now: Instant? = nil) -> AlgorithmChoice.Actions {
+    func flush(
+        bytes: Int = 0, load: LinkLoad = .open, now: Instant? = nil, siblingRate: (Double) -> Double = { _ in 0 }
+    ) -> AlgorithmChoice.Actions {
         self.writeJoined()
         self.context?.flush()
         guard let now else { return .init() }
@@ -149,7 +151,7 @@ final class LinkHandler: ChannelInboundHandler {
         self.changeLimits {
             actions = $0.wrote(
                 bytes, isWritable: isWritable, load: load, now: now, unsentBytes: { self.heldByKernel ?? 0 },
-                sample: { self.path })
+                sample: { self.path }, siblingRate: siblingRate)
         }
         if self.sendBuffer.isDue(after: bytes), let channel = self.context?.channel { self.sendBuffer.check(channel) }
         if actions.restartsSlowStart, self.limits.hasChangedToCubic, let descriptor = self.context?.channel.descriptor {

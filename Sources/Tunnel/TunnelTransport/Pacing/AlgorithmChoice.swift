@@ -56,15 +56,19 @@ struct AlgorithmChoice {
     /// Call after each write, because an idle link has no rounds.
     mutating func endCubicIfDue(now: Instant) { if let cubicUntil, now >= cubicUntil { self.cubicUntil = nil } }
 
-    /// - Parameter isDataWaiting: otherwise the link carries all that it is given, such as a video call, and is not paused.
-    mutating func endRound(_ round: ConnectionEstimator.Round, isDataWaiting: Bool, now: Instant) -> Actions {
+    /// - Parameters:
+    ///   - isDataWaiting: otherwise the link carries all that it is given, such as a video call, and is not paused.
+    ///   - siblingRate: what this daemon's other links send by the same line, in bytes per second.
+    mutating func endRound(_ round: ConnectionEstimator.Round, isDataWaiting: Bool, siblingRate: Double, now: Instant) -> Actions
+    {
         self.rate += (round.rate - self.rate) / 2
         let isLossy: Bool = self.loss.isPresent(after: round, now: now)
         let delay: Duration = round.path.roundTrip - round.path.shortestRoundTrip
         let delayThatBBRBears: Duration = round.path.shortestRoundTrip + Self.jitter
         self.longRounds = delay > delayThatBBRBears ? self.longRounds + 1 : 0
-        // CUBIC's queue slows the other direction down, so that must be the lesser one by far.
-        let mayTakeCubic: Bool = !isLossy && self.rate > 2 * round.receiveRate
+        // CUBIC's queue slows the other direction and the other links down, so they must carry far less.
+        let otherRate: Double = max(round.receiveRate, siblingRate)
+        let mayTakeCubic: Bool = !isLossy && self.rate > 2 * otherRate
 
         let before: Algorithm = self.algorithm
         var actions = Actions()
@@ -80,7 +84,7 @@ struct AlgorithmChoice {
             self.nextMeasurement = now + Self.longestMeasuringInterval
             actions.measuresDelay = true
         }
-        if isLossy || self.rate < round.receiveRate { self.cubicUntil = nil }
+        if isLossy || self.rate < otherRate { self.cubicUntil = nil }
 
         // A queue serves each sender by its part of it, and CUBIC alone needs a minute to catch up with one that filled it first.
         let hasLowShare: Bool = delay - self.foreignDelay < self.foreignDelay * Self.lowShare

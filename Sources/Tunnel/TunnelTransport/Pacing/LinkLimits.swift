@@ -18,10 +18,12 @@ struct LinkLimits {
     var pacingRate: Int? { self.pacer.limit }
     var hasChangedToCubic: Bool { self.choice?.algorithm == .cubic }
 
-    /// Call after each write. The closures ask the kernel, and are called only when the answer matters.
+    /// Call after each write. The closures are called only when the answer matters.
+    /// - Parameter siblingRate: see `UplinkRates`. It takes this link's rate.
     @discardableResult
     mutating func wrote(
-        _ count: Int, isWritable: Bool, load: LinkLoad, now: Instant, unsentBytes: () -> Int, sample: () -> TCPSample?
+        _ count: Int, isWritable: Bool, load: LinkLoad, now: Instant, unsentBytes: () -> Int, sample: () -> TCPSample?,
+        siblingRate: (Double) -> Double = { _ in 0 }
     ) -> AlgorithmChoice.Actions {
         // Behind a proxy the socket has no backlog. A lower bound would then only shorten the frames, and keep the path fuller.
         let isBacklogged: Bool = !isWritable || (load == .fullAndNarrow && unsentBytes() > UnsentBound.range.lowerBound)
@@ -31,7 +33,10 @@ struct LinkLimits {
         self.choice?.endCubicIfDue(now: now)
         guard !isWritable || load != .open, let round = self.estimator.wasFull(now: now, sample: sample) else { return .init() }
         let isWaiting: Bool = !isWritable || load != .carryingBulk || unsentBytes() > UnsentBound.range.lowerBound
-        let actions: AlgorithmChoice.Actions = self.choice?.endRound(round, isDataWaiting: isWaiting, now: now) ?? .init()
+        var actions: AlgorithmChoice.Actions =
+            self.choice?.endRound(round, isDataWaiting: isWaiting, siblingRate: siblingRate(round.rate), now: now) ?? .init()
+        // With `low_latency: false` no limit on data in flight would end the slow start, and the link would displace its neighbour.
+        if !self.isPaced { actions.restartsSlowStart = false }
         if self.hasChangedToCubic {
             // The delay is foreign, so a limit would not shorten it.
             self.pacer.endTransfer(now: now)

@@ -74,7 +74,9 @@ extension SessionDriver {
         var load: LinkLoad = self.session.pathLoad()
         if self.carrier == .main, let lane = self.lane, lane.takeWhetherBulkWasSent(), load == .open { load = .carryingBulk }
         if let delay = self.session.takeForeignDelay() { link.limits.choice?.measured(foreignDelay: delay) }
-        let actions: AlgorithmChoice.Actions = link.flush(bytes: written, load: load, now: now)
+        let actions: AlgorithmChoice.Actions = link.flush(bytes: written, load: load, now: now) { rate in
+            self.environment.uplinkRates?.others(beside: ObjectIdentifier(link), at: rate, now: now) ?? 0
+        }
         if actions.measuresDelay { self.session.measureForeignDelay() }
         if actions.reportsContention { self.session.noteContention(now: now) }
         return written >= batch

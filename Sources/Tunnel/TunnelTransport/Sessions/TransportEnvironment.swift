@@ -19,11 +19,17 @@ package final class TransportEnvironment {
     /// Empty. Its storage is used for the packets of each read.
     var sparePackets: [Packet] = []
     var load = LoopLoad()
+    /// Nil on a server, whose links lead to different lines.
+    var uplinkRates: UplinkRates?
     private var poller: DatagramPoller?
 
-    package init(eventLoop: any EventLoop, budget: MemoryBudget, metrics: TransportMetrics, isHedging: Bool = true) {
+    package init(
+        eventLoop: any EventLoop, budget: MemoryBudget, metrics: TransportMetrics, isHedging: Bool = true,
+        linksShareUplink: Bool = false
+    ) {
         self.eventLoop = eventLoop
         self.isHedging = isHedging
+        self.uplinkRates = linksShareUplink ? UplinkRates() : nil
         self.pool = BufferPool()
         self.timers = TimerQueue(eventLoop: eventLoop)
         self.budget = budget
