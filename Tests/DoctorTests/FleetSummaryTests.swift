@@ -43,7 +43,7 @@ import Testing
         let own = summary.sections[0]
         #expect(DoctorReport(summary.sections).text.hasSuffix("; left out: w1, w2, w4, n1\n"))
         for words in [
-            ["w1", "remote_doctor"], ["w2", "time ran out"], ["w4", "offline"], ["n1", "no gotunnel"], ["on w3", "needs root"],
+            ["w1", "remote_doctor"], ["w2", "time ran out"], ["w4", "offline"], ["n1", "not joined"], ["on w3", "needs root"],
         ] {
             #expect(own.checks.contains { $0.status == .skipped && words.allSatisfy($0.line.contains) }, "\(words)")
         }
