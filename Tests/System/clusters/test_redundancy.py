@@ -3,6 +3,7 @@
 from contextlib import contextmanager
 
 import pytest
+from tunnelkit.commands import TIMEOUT
 from tunnelkit.hosts import run
 from tunnelkit.topology import INTERNET
 
@@ -11,6 +12,8 @@ from support.doctor import sections
 from .office import INTERNAL, PUBLIC, lay_out, set_up
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+REPORT_SECONDS = 32
+"""A worker that still hears a controller drops its idle link after 15 s. The grace period adds 15 s, and the report 2 s."""
 
 
 @contextmanager
@@ -56,7 +59,8 @@ def test_forwarded_links_are_no_redundancy_unless_the_operator_has_meant_it(worl
     set_up(world, *INTERNAL)
     world.wait("all links are its own", lambda: row(world, "w1")["path"] == "linked to c1,c2,c3")
     with closed_at_two_controllers("198.51.100.11"):
-        world.wait("the dependence is reported", lambda: "depends on c1" in risks(world, "w1").get("redundancy", ""))
+        world.wait("the dependence is reported", lambda: "depends on c1" in risks(world, "w1").get("redundancy", ""),
+                   timeout=REPORT_SECONDS + TIMEOUT)
         assert row(world, "w1")["path"] == "linked to c1; forwarded to c2,c3"
         world.wait("every controller can alert", lambda: all(world[name].admin.counter(series) == 1 for name in INTERNAL))
         assert sum("depends on c1" in line for line in complaints(world)) == 1

@@ -3,10 +3,11 @@
 import re
 
 import pytest
+from tunnelkit.commands import TIMEOUT
 from tunnelkit.hosts import ask
 
 from clusters import office
-from clusters.test_redundancy import closed_at_two_controllers
+from clusters.test_redundancy import REPORT_SECONDS, closed_at_two_controllers
 from paths.lines import join, path, sending, set_up
 
 from .page import DESKTOP, Page, start_browser
@@ -118,7 +119,7 @@ def test_a_worker_that_depends_on_one_controller(programs, world):
     office.lay_out(world, *office.INTERNAL)
     office.set_up(world, *office.INTERNAL)
     with start_browser() as browser, closed_at_two_controllers("198.51.100.11"):
-        world.wait("it is reported", lambda: "depends on c1" in world.must("c1", "nodes", "w1"))
+        world.wait("it is reported", lambda: "depends on c1" in world.must("c1", "nodes", "w1"), timeout=REPORT_SECONDS + TIMEOUT)
         page = Page(browser, world.children)
         page.emulate(DESKTOP, "light")
         browser.get(start_dashboard(programs, world.children, world["c1"].admin.path))
