@@ -8,6 +8,9 @@ from .model import CANNOT_RUN_HERE, Result, Run, Suite
 FAILURE = re.compile(r"^✘ |FAIL|BROKEN|^ERROR \S|^E   |^test: |^lint: |rror:")
 SKIPPED_BY_PYTEST = re.compile(r"(?m)^UNCHECKED (.*?): (.*)$")
 SKIPPED_BY_SWIFT = re.compile(r'(?m)^\S+ +Test (.*) skipped(?:: "(.*)"|\.)$')
+REGRESSION = re.compile(r"(?m)^REGRESSION .*$")
+OLDER_FAULT = re.compile(r"(?m)^OLDER FAULT (.*)$")
+"""The verdicts of Tests/System/hosts/replay.py."""
 LONG_TEST = "runs in make test-all"
 """The reason that the trait `long` gives."""
 
@@ -24,6 +27,7 @@ def summarise(run: Run, may_skip: bool) -> tuple[str, bool]:
     """The text, and whether the run has passed. Nobody reads the output of a CI run that passes, so there a skip must not."""
     failures = [f"{kind} build: {line}" for kind, build in run.builds.items() for line in _causes(build)]
     skips: list[str] = []
+    older_faults: list[str] = []
     rows = [_row("suite", "what", "seconds", "outcome")]
     rows += [_row("(build)", kind, f"{build.seconds:.0f}") for kind, build in run.builds.items()]
     counts: Counter[str] = Counter()
@@ -32,13 +36,18 @@ def summarise(run: Run, may_skip: bool) -> tuple[str, bool]:
         skipped = [line for result in results for line in unchecked(suite, result)]
         failures += [f"{suite.name}: {line}" for result in results for line in _causes(result)]
         skips += [f"{suite.name}: {line}" for line in dict.fromkeys(skipped)]
+        found: list[str] = [f"{suite.name}: {line}" for result in results for line in OLDER_FAULT.findall(result.output)]
+        older_faults += found
         outcome, remark = _outcome(results, len(skipped), may_skip)
+        remark += " (but found an older fault)" * bool(found)
         counts[outcome] += 1
         rows.append(_row(suite.name, suite.title, f"{sum(result.seconds for result in results):.0f}", outcome + remark))
     rows.append(_row("(all)", "elapsed, with suites side by side", f"{run.seconds:.0f}"))
     total = f"{counts['passed']} passed, {counts['FAILED']} failed" + f", {counts['skipped']} skipped" * bool(counts["skipped"])
     # The failures come last, because a CI service may keep only the end of the output.
-    sections = ["\n  ".join([title, *lines]) for title, lines in (("Not checked:", skips), ("What failed:", failures)) if lines]
+    lists: dict[str, list[str]] = {
+        "Not checked:": skips, "Older than this change, and still to be fixed:": older_faults, "What failed:": failures}
+    sections = ["\n  ".join([title, *lines]) for title, lines in lists.items() if lines]
     return "\n" + "\n\n".join(["\n".join(rows), *sections, total]), counts["FAILED"] == 0 and counts["passed"] > 0
 
 
@@ -59,7 +68,8 @@ def _has_failed(result: Result) -> bool:
 def _causes(result: Result) -> list[str]:
     if not _has_failed(result):
         return []
-    return [line[:400] for line in result.output.splitlines() if FAILURE.search(line)][:12] or [_last_line(result)]
+    lines: list[str] = REGRESSION.findall(result.output) + list(filter(FAILURE.search, result.output.splitlines()))
+    return [line[:400] for line in lines[:12]] or [_last_line(result)]
 
 
 def _last_line(result: Result) -> str:

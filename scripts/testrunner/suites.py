@@ -76,11 +76,14 @@ def upgrade(way: str) -> Job:
 
 
 def with_new_seeds(count: int, command: str) -> str:
-    """Each commit has seeds of its own, above those of the suite hosts-long. The output begins with them, for a replay."""
+    """Each commit has seeds of its own, above those of the suite hosts-long. The output begins with them, for a replay.
+
+    The job needs the machine's network, to build the base commit if a seed fails.
+    """
     # Git refuses root a checkout that belongs to another user, unless it is named as safe.
     commits = '$(git -c safe.directory="$PWD" rev-list --count HEAD || echo 0)'
     return (f"first=$((1000 + {count} * {commits})); export HOSTS_SEEDS=$first-$((first + {count - 1})); "
-            f'echo "HOSTS_SEEDS=$HOSTS_SEEDS"; {command}')
+            f'echo "HOSTS_SEEDS=$HOSTS_SEEDS"; PYTHONPATH=scripts:Tests/System /usr/bin/python3 -m hosts.replay {command}')
 
 
 def short(job: Job) -> Job:
@@ -179,7 +182,7 @@ ROTATION = [
             "paths": 10, "path_choice": 4, "node_network": 2, "remote": 9, "clusters": 2, "changes": 10, "diagnosis": 3}.items()
     ]),
     Suite("hosts-new", "generated hosts and clusters that no run has had", DEBUG, 1800, [
-        taking(5, as_root(with_new_seeds(12, system(GENERATED["hosts"])), Load.WAITING, "hosts")),
+        taking(5, as_root(with_new_seeds(12, system(GENERATED["hosts"])), name="hosts")),
         taking(5, as_root(with_new_seeds(3, system(GENERATED["clusters"])), name="clusters")),
     ]),
     Suite("life-long", "random commands, and a restore under systemd", DEBUG, 1800, [

@@ -37,14 +37,15 @@ def given_programs():
 
 def extract_source(version, target):
     """Skips the test in a clone that lacks the release's commit."""
-    if attempt("git", "-C", ROOT, "cat-file", "-e", COMMITS[version]).returncode != 0:
-        pytest.skip(f"this clone lacks {COMMITS[version]}, the commit of {version}; fetch its history")
+    commit = COMMITS.get(version, version)
+    if attempt("git", "-C", ROOT, "cat-file", "-e", commit).returncode != 0:
+        pytest.skip(f"this clone lacks {commit}, the commit of {version}; fetch its history")
     target.mkdir(parents=True, exist_ok=True)
-    run("bash", "-o", "pipefail", "-c", 'git archive "$0" | tar -x -C "$1"', COMMITS[version], target, cwd=ROOT)
+    run("bash", "-o", "pipefail", "-c", 'git archive "$0" | tar -x -C "$1"', commit, target, cwd=ROOT)
 
 
 def build(version):
-    """Returns a directory with the release's debug programs. It is kept, so only the first time takes long."""
+    """Returns a directory with the debug programs of a release, or of any commit. It is kept, so only the first time takes long."""
     programs = BUILDS / version
     if programs.exists():
         return programs
@@ -60,7 +61,7 @@ def build(version):
             partial.mkdir()
             for program in PROGRAMS:
                 shutil.move(WORKSPACE / ".build/debug" / program, partial)
-            assert version_of(partial) == version
+            assert version not in COMMITS or version_of(partial) == version
             partial.rename(programs)
     return programs
 

@@ -69,3 +69,14 @@ def test_a_timeout_also_ends_what_the_job_has_detached(directory):
     assert "timed out after 10 s" in text
     assert (directory / "lock").exists()
     wait_for("the lock is free", lambda: attempt("flock", "--nonblock", directory / "lock", "true").returncode == 0)
+
+
+def test_the_summary_lists_an_older_fault_and_begins_a_failure_with_the_regression():
+    older = "echo 'FAILED test[7]'; echo 'OLDER FAULT HOSTS_SEEDS=7 fails'"
+    text, has_passed = summary(Job(older))
+    assert has_passed
+    assert "passed (but found an older fault)" in text
+    assert "still to be fixed:\n  sample: HOSTS_SEEDS=7 fails\n" in text
+    text, has_passed = summary(Job(f"{older}; echo 'REGRESSION HOSTS_SEEDS=8 passes'; exit 1"))
+    assert not has_passed
+    assert "What failed:\n  sample: REGRESSION HOSTS_SEEDS=8 passes\n" in text
