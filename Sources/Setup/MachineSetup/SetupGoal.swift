@@ -21,11 +21,14 @@ package struct SetupChange: Sendable {
     let extra: ExtraSteps
     /// These run if the daemon works but the trial fails. An exposure may be the only way to come and repair the machine.
     let rescue: [Step]
+    /// These stop a daemon that harms the machine unless the trial passes. It keeps running if there is a rescue, which needs it.
+    let retreat: [Step]
 
-    package init(_ plan: SetupPlan, with extra: ExtraSteps = ExtraSteps(), rescue: [Step] = []) {
+    package init(_ plan: SetupPlan, with extra: ExtraSteps = ExtraSteps(), rescue: [Step] = [], retreat: [Step] = []) {
         self.plan = plan
         self.extra = extra
         self.rescue = rescue
+        self.retreat = rescue.isEmpty ? retreat : []
     }
 }
 

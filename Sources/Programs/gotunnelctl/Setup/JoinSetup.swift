@@ -80,7 +80,9 @@ struct JoinSetup {
         }
         // With --wait a trial can go on for half an hour, during which the operator may want to log in.
         let extra: ExtraSteps = report.deadline > .now ? ExtraSteps(after: rescue) + kubernetes : kubernetes
-        return SetupChange(try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA), with: extra, rescue: rescue)
+        let retreat: [Step] = joined.record.nodeNetwork == nil ? [] : NodeNetworkSteps(existing, record: joined.record).retreat
+        return SetupChange(
+            try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA), with: extra, rescue: rescue, retreat: retreat)
     }
 
     /// Adds the exposures, and says what is left to do.
