@@ -50,6 +50,19 @@ import Testing
         #expect(!LeavePlan(worker: existing, revoke: nil).steps().contains { $0.summary.lowercased().contains("revoke") })
     }
 
+    @Test func anUnfinishedJoinsPortIsClosedUnlessTheOperatorHasAConfiguration() {
+        var existing = Installation(.client, on: managed)
+        existing.pendingJoin = "damaged"
+        func closesPort() -> Bool {
+            LeavePlan(worker: existing, revoke: nil).steps(firewall: [.task("close") { .done }]).contains {
+                $0.summary == "close"
+            }
+        }
+        #expect(closesPort())
+        existing.configuration = "client: {}"
+        #expect(!closesPort())
+    }
+
     @Test func aHandWrittenSetupIsLeftAlone() throws {
         var existing = Installation(.client, on: managed)
         #expect(try !LeavePlan.isNeeded(existing))

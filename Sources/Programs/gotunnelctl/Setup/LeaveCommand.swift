@@ -68,7 +68,7 @@ struct Leave: MachineCommand {
             try existing.nodeOwner != nil
             ? ExtraSteps() : NodeNetworkSteps(existing).leave() + PodNetworkSteps(existing.role, on: existing.machine).leave()
         let firewall = await HostFirewalls.steps(for: FirewallNeeds(), of: existing)
-        try await report.run(plan.steps(with: extra + networks + ExtraSteps(after: firewall)), on: existing.machine)
+        try await report.run(plan.steps(with: extra + networks, firewall: firewall), on: existing.machine)
         report.summary.role = existing.role.machine
         report.summary.name = existing.record?.name
         report.summary.advice = plan.advice

@@ -104,14 +104,16 @@ package struct LeavePlan: Sendable {
         return "\(name) stops serving, and loses its vote and its state. Its apiserver then reaches no worker.\(workers)"
     }
 
-    package func steps(with extra: ExtraSteps = ExtraSteps()) -> [Step] {
+    /// - Parameter firewall: removes gotunnel's rules. A dialled worker opens its port before its join has written anything else.
+    package func steps(with extra: ExtraSteps = ExtraSteps(), firewall: [Step] = []) -> [Step] {
         let machine = existing.machine
         let role = existing.role
         // After an unfinished join, other files may be the operator's.
         guard existing.record != nil else {
             let hasOwnSecret = existing.secret != nil && existing.secret == PendingJoin(existing.pendingJoin)?.token
             let hasOwnConfiguration = hasOwnSecret && existing.configuration?.hasPrefix(ConfigurationText.signature) == true
-            return afterStop + (hasOwnConfiguration ? [.save(existing.configurationPath)] : [])
+            let hasOwnRules: Bool = hasOwnConfiguration || existing.configuration == nil
+            return afterStop + (hasOwnRules ? firewall : []) + (hasOwnConfiguration ? [.save(existing.configurationPath)] : [])
                 + (hasOwnSecret ? [.remove(existing.secretPath)] : []) + [.remove(machine.pendingJoin(of: role))]
         }
         var steps = confirmation + extra.first + extra.before + beforeStop
@@ -120,7 +122,7 @@ package struct LeavePlan: Sendable {
         } else if existing.isRunning {
             steps.append(.stop(role, socket: admin.socket, stateDirectory: machine.stateDirectory(of: role)))
         }
-        steps += afterStop + extra.after
+        steps += afterStop + extra.after + firewall
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
         if role == .server, FileChanges.exists(machine.restoreJournal) { steps.append(.remove(machine.restoreJournal)) }
         if existing.proxyPassword != nil { steps.append(.remove(machine.proxyPassword)) }
