@@ -36,6 +36,13 @@ import Testing
         #expect(finding.status == .fault && finding.remedy?.contains(cause) == true)
     }
 
+    @Test(arguments: [(false, Finding.Status.fault), (true, .warning)])
+    func ufwCutsPodsOffOnlyIfItLacksMoreThanAPort(lacksOnlyPorts: Bool, status: Finding.Status) {
+        let neighbours = NeighbourFacts(firewalls: [.init(name: "ufw", isPrepared: false, lacksOnlyPorts: lacksOnlyPorts)])
+        let diagnosis = FirewallDiagnosis(neighbours: neighbours, needs: FirewallNeeds(mark: 0x1000), hasUntriedPods: true)
+        #expect(diagnosis.findings.map(\.status) == [status])
+    }
+
     @Test func aDNSFailureNamesThePodsThatAreOutOfReach() throws {
         let (target, range) = (try #require(HostPort("10.96.0.1:443")), try #require(CIDR("10.244.0.0/24")))
         let dns = WorkloadFacts.Attempt(target: try #require(HostPort("10.96.0.10:53")), failure: "no answer in time")

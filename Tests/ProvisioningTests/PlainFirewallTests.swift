@@ -28,7 +28,8 @@ import Testing
         ("ACCEPT", "! -s 127.0.0.0/8 -d 127.0.0.0/8 -j DROP", true), ("DROP", "-p udp -m udp --dport 8472 -j ACCEPT", true),
         ("DROP", "-s 203.0.113.12/32 -p udp -m udp --dport 8472 -j ACCEPT", false),
         ("DROP", "-p udp -m set --match-set nodes src -j ACCEPT", false), ("DROP", "-d 10.43.0.0/16 -j ACCEPT", false),
-        ("DROP", "-d 203.0.113.11/32 -j ACCEPT", true),
+        ("DROP", "-d 203.0.113.11/32 -j ACCEPT", true), ("DROP", "-m addrtype --dst-type MULTICAST -j ACCEPT", false),
+        ("ACCEPT", "-m addrtype --dst-type LOCAL -j DROP", false),
     ])
     func aRuleForSomeSourcesDoesNotApplyToAStranger(policy: String, rule: String, admits: Bool) throws {
         let address = try #require(IPAddress("203.0.113.11"))

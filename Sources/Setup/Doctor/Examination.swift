@@ -183,7 +183,8 @@ package struct Examination: Sendable {
         let usesPort: Bool = settings.isDialled || paths.contains { $0.via == .listener }
         var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort)
-        node.callBack = credentials.flatMap { CallBackProbe($0.link, among: diagnosis.servers) }
+        let callBack: CallBackProbe? = credentials.flatMap { CallBackProbe($0.link, among: diagnosis.servers) }
+        node.callBack = callBack
 
         var findings: [Finding] = [DaemonDiagnosis.daemon(daemon, isCutOff: isCutOff)]
         findings += await self.nextStart(daemon, FirewallNeeds(settings))
@@ -198,7 +199,7 @@ package struct Examination: Sendable {
             let lack = "a way to a controller that passes the checks above"
             findings += await node.findings(lacking: lack) + [.services, .paths].map { Finding($0, .skipped, "needs \(lack)") }
         } else {
-            async let worker: [Finding] = self.worker(settings.kubernetes, daemon)
+            async let worker: [Finding] = self.worker(settings.kubernetes, daemon, callBack: callBack)
             findings += DaemonDiagnosis.services(daemon)
             findings += await node.findings()
             findings += await worker + (self.hazards(.client)?.workerFindings(daemon) ?? [])
@@ -266,9 +267,11 @@ package struct Examination: Sendable {
             + (process?.limitingSysctls ?? []).map(MachineDiagnosis.socketBuffer)
     }
 
-    private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts) async -> [Finding] {
+    private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts, callBack: CallBackProbe?) async -> [Finding]
+    {
         guard let settings else { return [] }
-        let probe = WorkerProbe(settings: settings, daemon: daemon, isRoot: self.environment.userID == 0, timeout: self.timeout)
+        let probe = WorkerProbe(
+            settings: settings, daemon: daemon, callBack: callBack, isRoot: self.environment.userID == 0, timeout: self.timeout)
         return WorkerDiagnosis.findings(await probe.facts(), mark: settings.mark)
     }
 

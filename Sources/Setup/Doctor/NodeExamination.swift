@@ -61,7 +61,7 @@ struct NodeExamination: Sendable {
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role) + findings
             findings += EntryDiagnosis.roles(self.daemon.status?.process.interfaces ?? [])
             findings += EntryDiagnosis.forwarding(isOffOn: facts.unforwarded, among: self.daemon.podInterfaces)
-            if isUp, self.daemon.role == .server, let listing {
+            if isUp, self.daemon.role == .server || facts.isOrdinaryNode, let listing {
                 findings += EntryDiagnosis.findings(
                     OverlayPortProbe.openPorts(self.daemon.status?.process.interfaces ?? [], in: listing))
             }

@@ -193,6 +193,20 @@ def test_doctor_warns_while_a_controllers_overlay_port_is_public(world):
     assert warnings() == []
 
 
+def test_doctor_warns_of_an_ordinary_nodes_overlay_port_but_not_of_a_workers(world):
+    def warnings(name, address):
+        run(name, f"ip link add flannel.1 up type vxlan id 1 local {address} dstport 8472 nolearning")
+        return [line.partition(":")[0] for line in doctor(world[name], "nodes") if line.startswith("warning UDP")]
+
+    rent_a_controller(world)
+    world.host("n1", "203.0.113.21")
+    world.put_node("n1", "203.0.113.21")
+    world.join("n1", "--node-ip", "203.0.113.21")
+    world.join("customer")
+    assert warnings("n1", "203.0.113.21") == ["warning UDP 8472 at 203.0.113.21"]
+    assert warnings("customer", world.node("customer")) == []
+
+
 def test_containers_keep_a_resolver_on_a_controller_in_another_vlan(world):
     world.site("router", "198.51.100.11", c1="192.168.1.11", w1="192.168.20.10")
     world.pod("container", "172.17.0.2", "w1", bridge="docker0")

@@ -192,6 +192,20 @@ def test_kubelet_that_does_not_answer(world):
     expect(world, "c1")
 
 
+def test_a_workers_silent_kubelet_is_a_fault_only_while_it_has_a_node(world):
+    def status():
+        return [line.split()[0] for line in doctor(world["w1"], "kubelet")]
+
+    for name, address in ("c1", C1), ("w1", W1):
+        world.host(name, address)
+    world.init("c1")
+    world.join("w1")
+    run("w1", "ip link add cni0 up type bridge", "ip address add 10.244.1.1/24 dev cni0")
+    assert status() == ["warning"], "kubeadm reset leaves the CNI's devices behind"
+    world.put_node("w1", world.node("w1"))
+    wait_for("it is a fault", lambda: status() == ["fault"])
+
+
 def test_link_port_that_a_host_port_takes(world):
     set_up(world)
     run("c1", rules("nat hook output", f"ip daddr {C1} tcp dport 17000 dnat ip to 10.42.0.5:8443"))

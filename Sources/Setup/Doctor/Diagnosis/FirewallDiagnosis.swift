@@ -25,7 +25,8 @@ struct FirewallDiagnosis {
     private func finding(about firewall: NeighbourFacts.Firewall) -> Finding {
         guard !firewall.isPrepared else { return Finding(.firewall, .ok, about: firewall.name, "accepts \(self.needs.summary)") }
         // ufw drops packets for other addresses whatever it is told to allow. firewalld may trust the pods' range.
-        let cutsPodsOff: Bool = self.hasUntriedPods && self.needs.mark != nil && firewall.name == "ufw"
+        let cutsPodsOff: Bool =
+            self.hasUntriedPods && self.needs.mark != nil && firewall.name == "ufw" && !firewall.lacksOnlyPorts
         return Finding(
             .firewall, cutsPodsOff ? .fault : .warning, about: firewall.name, "lacks gotunnel's rules for \(self.needs.summary)",
             remedy: Self.sync)

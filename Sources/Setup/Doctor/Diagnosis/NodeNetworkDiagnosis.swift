@@ -9,9 +9,7 @@ enum NodeNetworkDiagnosis {
     private static let device = NodeNetworkSettings.interface
 
     static func findings(_ facts: NodeNetworkFacts, role: Role) -> [Finding] {
-        guard let address = NodeIP(facts.routes.filter { $0.via == .local }.compactMap { IPAddress($0.destination) }) else {
-            return [Self.outage(facts)] + Self.routers(facts)
-        }
+        guard let address = facts.address else { return [Self.outage(facts)] + Self.routers(facts) }
         if let row = facts.routes.first(where: { $0.via == .tunnel && $0.state == .offline && !$0.isIPv6 }) {
             return [Finding(.nodes, .fault, about: Self.device, "\(row.destination): \(row.reason ?? "offline")")]
         }
@@ -95,10 +93,8 @@ enum NodeNetworkDiagnosis {
     }
 
     private static func kubelet(_ facts: NodeNetworkFacts, _ address: NodeIP) -> [Finding] {
-        // An ordinary Node's address is outside the workers' ranges, and its kubelet finds that by itself.
-        let ranges: [CIDR] = facts.routes.compactMap { CIDR($0.destination) }
-        let isOrdinary: Bool = !ranges.isEmpty && !ranges.contains { $0.contains(address.ipv4) }
-        guard !isOrdinary, let kubelet = facts.kubelet, !kubelet.uses(address) else { return [] }
+        // An ordinary Node's kubelet finds its address by itself.
+        guard !facts.isOrdinaryNode, let kubelet = facts.kubelet, !kubelet.uses(address) else { return [] }
         let given: String = [kubelet.nodeIP, kubelet.nodeIPv6].compactMap { $0?.description }.joined(separator: ",")
         let flag: String = given.isEmpty ? "without --node-ip" : "with --node-ip=\(given)"
         return [

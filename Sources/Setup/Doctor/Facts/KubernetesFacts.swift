@@ -92,7 +92,7 @@ struct WorkerFacts: Sendable {
     var kernelLacks: [String] = []
     var kubelet: HostPort
     var kubeletOutcome: TLSOutcome
-    /// A CNI has set this machine up, so a kubelet has run on it.
+    /// The cluster has a Node of this worker's name. It is asked only if the kubelet does not answer.
     var isNode: Bool = false
     /// The intercepted addresses to which this machine has no route, as for lack of their address family.
     var unrouted: Set<String> = []

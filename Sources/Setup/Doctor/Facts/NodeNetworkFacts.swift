@@ -27,6 +27,16 @@ struct NodeNetworkFacts: Sendable {
     var triedNodes: Int = 0
     /// The routers to which the kernel does not send by their own interface.
     var hiddenRouters: [HiddenRouter] = []
+
+    /// Nil while the node network is down.
+    var address: NodeIP? { NodeIP(self.routes.filter { $0.via == .local }.compactMap { IPAddress($0.destination) }) }
+
+    /// An ordinary Node's address is outside the workers' ranges.
+    var isOrdinaryNode: Bool {
+        let ranges: [CIDR] = self.routes.compactMap { CIDR($0.destination) }
+        guard let address, !ranges.isEmpty else { return false }
+        return !ranges.contains { $0.contains(address.ipv4) }
+    }
 }
 
 struct HiddenRouter: Sendable {

@@ -31,6 +31,8 @@ struct NeighbourFacts: Sendable {
         var name: String
         /// Whether it has gotunnel's rules.
         var isPrepared: Bool
+        /// The operator may admit those by another rule, such as `ufw allow from CONTROLLER`.
+        var lacksOnlyPorts: Bool = false
     }
 
     /// The active ones of ufw and firewalld.

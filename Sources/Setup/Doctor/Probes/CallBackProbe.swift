@@ -20,15 +20,21 @@ struct CallBackProbe: Sendable {
     }
 
     @Sendable func outcome(tag: UInt32) async -> Probe.Outcome {
+        await self.answer(tag: tag).map(Probe.Outcome.init) ?? Probe.Outcome(.untried)
+    }
+
+    /// Whether the server knows a Node of this worker's name.
+    func isNode() async -> Bool { await self.answer(tag: .random(in: Probe.tags))?.isNode ?? false }
+
+    private func answer(tag: UInt32) async -> CallBack? {
         let request = LinkRequest(.callBack, body: ByteBuffer(integer: tag))
         // A server before 0.7.0 does not take the request, and nor does any from a client that has not joined by invitation.
         guard
             let body = try? await self.link.send(
                 request, host: "\(self.server.host)", port: self.server.port, timeout: .seconds(8)
-            ).body,
-            let answer = try? JSONDecoder().decode(CallBack.self, from: Data(body.readableBytesView))
-        else { return Probe.Outcome(.untried) }
-        return Probe.Outcome(answer)
+            ).body
+        else { return nil }
+        return try? JSONDecoder().decode(CallBack.self, from: Data(body.readableBytesView))
     }
 }
 

@@ -52,14 +52,12 @@ struct NeighbourProbe {
         for firewall in HostFirewalls.all(for: self.role) where self.needs != FirewallNeeds() {
             guard self.isRoot ? await firewall.isActive() : firewall.isActive(in: listing) else { continue }
             // A firewall that cannot be asked is reported as not prepared.
-            var isPrepared: Bool =
-                self.isRoot
-                ? (try? await firewall.accepts(self.wider)) ?? false
-                : firewall.hasRules(for: self.needs, in: listing) && namesPorts
+            let hasRules: Bool = firewall.hasRules(for: self.needs, in: listing)
+            var isPrepared: Bool = self.isRoot ? (try? await firewall.accepts(self.wider)) ?? false : hasRules && namesPorts
             if self.isRoot, !isPrepared, self.needs != self.wider {
                 isPrepared = (try? await firewall.accepts(self.needs)) ?? false
             }
-            found.append(.init(name: firewall.name, isPrepared: isPrepared))
+            found.append(.init(name: firewall.name, isPrepared: isPrepared, lacksOnlyPorts: hasRules && !namesPorts))
         }
         return found
     }

@@ -12,8 +12,8 @@ struct OpenOverlayPort: Sendable {
     let address: IPAddress
 }
 
-/// Looks whether a controller's overlay is open to the internet. Its daemon cannot close that port, as a worker's does: the other
-/// Nodes need it, even those that join while the daemon is down.
+/// Looks whether the overlay of a controller or an ordinary Node is open to the internet. Its daemon cannot close that port, as a
+/// worker's does: the other Nodes need it, even those that join while the daemon is down.
 enum OverlayPortProbe {
     /// The rules are read, because no packet can be sent from outside. `FilterTable` knows only those for IPv4.
     static func openPorts(_ roles: [InterfaceStatus], in listing: FirewallListing) -> [OpenOverlayPort] {

@@ -10,6 +10,8 @@ import TunnelTransport
 struct WorkerProbe {
     var settings: ClientKubernetesSettings
     var daemon: DaemonFacts
+    /// Nil unless a server has answered.
+    var callBack: CallBackProbe?
     var isRoot: Bool
     var timeout: Duration
 
@@ -26,7 +28,8 @@ struct WorkerProbe {
             facts.kubelet = target
             facts.kubeletOutcome = .connected(names: names)
         }
-        facts.isNode = self.daemon.hasPodInterfaces
+        // The machine's own state would not tell: `kubeadm reset` leaves the CNI's devices behind.
+        if case .unreachable = facts.kubeletOutcome { facts.isNode = await self.callBack?.isNode() ?? false }
         facts.kernelLacks = self.daemon.client?.kernelLacks ?? []
         if case .routes(let routes) = facts.interception {
             facts.unrouted = Set(routes.map(\.0.destination).filter(Self.lacksRoute))

@@ -1,7 +1,7 @@
 extension FilterTable {
     private static let iptablesFields: [String: Field] = [
         "-i": .input, "-o": .output, "-p": .transport, "--dport": .port, "--dports": .port, "--mark": .mark, "--state": .state,
-        "--ctstate": .state, "-s": .source, "--match-set": .source, "-d": .destination,
+        "--ctstate": .state, "-s": .source, "--match-set": .source, "-d": .destination, "--dst-type": .destinationType,
     ]
     private static let nftFields: [String: Field] = [
         "iif": .input, "iifname": .input, "oif": .output, "oifname": .output, "meta l4proto": .transport,

@@ -20,7 +20,7 @@ struct FilterTable {
     }
 
     enum Field {
-        case input, output, transport, port, mark, state, family, source, destination, unknown
+        case input, output, transport, port, mark, state, family, source, destination, destinationType, unknown
     }
 
     struct Condition {
@@ -152,6 +152,8 @@ extension FilterTable.Condition {
         case .destination:
             guard let range = CIDR(value) ?? IPAddress(value).map({ CIDR($0) }) else { return nil }
             return packet.destination.map(range.contains)
+        // An intercepted packet is the only one in the input hook that is for another machine's address.
+        case .destinationType: return packet.hook == "input" && packet.mark == 0 ? value.lowercased() == "local" : nil
         case .source, .unknown: return nil
         }
     }
