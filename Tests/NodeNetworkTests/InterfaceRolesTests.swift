@@ -157,6 +157,13 @@ import Testing
         #expect(self.inherited().contains("eth1"), "a reverse proxy stands in that LAN")
     }
 
+    @Test mutating func theAdviceForUnencryptedPacketsDoesNotOfferOutsideAsARemedy() {
+        self.machine.add("10.20.0.10", on: "eth1")
+        var refusals = OutsideRefusals()
+        refusals.recent.update([.init(source: ip("10.20.0.66"), interface: 3, kind: .bypassed): 4], now: Instant(nanoseconds: 0))
+        #expect(refusals.rows(self.machine.plan).first?.reason?.hasSuffix("but encrypts nothing") == true)
+    }
+
     @Test mutating func aRefusalNamesTheKeyUntilThatIsSet() {
         self.machine.add("10.20.0.10", on: "eth1")
         var refusals = OutsideRefusals()

@@ -53,7 +53,10 @@ struct OutsideRefusals: Sendable {
                 "nothing needs to be done, unless you trust every machine there: interfaces: {lan: [\(name)]} admits them all"
             return RouteRow("from \(entry?.name ?? "outside")", via: .outside, state: .refused, reason: "\(event); \(advice)")
         }
-        let advice: String = "if every machine there may use the cluster, \(RouteRow.advice(toList: name, as: role))"
+        let otherwise: String =
+            kind == .bypassed ? "listing it as outside ends this warning, but encrypts nothing" : "if not, list it as outside"
+        let advice: String =
+            "if every machine there may use the cluster, \(RouteRow.advice(toList: name, as: role)); \(otherwise)"
         return RouteRow("from \(name)", via: .interface, state: .refused, reason: "\(event); \(advice)")
     }
 }

@@ -33,8 +33,7 @@ extension RouteRow {
     }
 
     static func advice(toList interface: String, as role: InterfaceRole) -> String {
-        "add interfaces: {\(role): [\(interface)]} under kubernetes in this machine's file, and run gotunnelctl reload; "
-            + "if not, list it as outside"
+        "add interfaces: {\(role): [\(interface)]} under kubernetes in this machine's file, and run gotunnelctl reload"
     }
 }
 
@@ -56,9 +55,10 @@ extension NodePlan {
         self.roles.entries.filter(\.isConnected).compactMap { entry in
             var reason: String?
             if entry.reason == .inherited {
+                // A controller shows only the first 200 bytes of a finding.
                 reason =
-                    "every machine there may route into the cluster, as before version 0.8.0; if you want that, "
-                    + RouteRow.advice(toList: entry.name, as: .lan)
+                    "may route into the cluster, as before 0.8.0; if you want that, "
+                    + "\(RouteRow.advice(toList: entry.name, as: .lan)); if not, list it as outside"
             } else if let stated = self.input.statedRoles[InterfacePattern(entry.name)], stated != entry.role {
                 reason =
                     "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); "
