@@ -2,8 +2,8 @@
 
     python3 -m hosts.replay PYTEST_COMMAND...
 
-It runs the command. If seeds fail and $GOTUNNEL_BASE names a commit, it builds that commit's programs and replays those seeds with
-them. A seed that fails there at the same check is an older fault: the summary lists it, but it does not fail the run.
+It runs the command. If seeds fail and $GOTUNNEL_BASE names a commit, it builds that commit's programs and replays those seeds
+with them. A seed that fails there at the same check is an older fault: the summary lists it, but it does not fail the run.
 """
 
 import os
@@ -46,7 +46,8 @@ def run(command, base, programs_of):
         if name in older:
             print(f"OLDER FAULT HOSTS_SEEDS={seed} fails at the same check with the programs of {base}")
         else:
-            print(f"REGRESSION HOSTS_SEEDS={seed} {'fails elsewhere' if name in before else 'passes'} with the programs of {base}")
+            outcome = "fails elsewhere" if name in before else "passes"
+            print(f"REGRESSION HOSTS_SEEDS={seed} {outcome} with the programs of {base}")
     return 0 if older == set(failed) else code
 
 

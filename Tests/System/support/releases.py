@@ -45,7 +45,7 @@ def extract_source(version, target):
 
 
 def build(version):
-    """Returns a directory with the debug programs of a release, or of any commit. It is kept, so only the first time takes long."""
+    """Returns a directory with the debug programs of a release, or of any commit. It is kept for the next call."""
     programs = BUILDS / version
     if programs.exists():
         return programs
