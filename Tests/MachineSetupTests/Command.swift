@@ -8,8 +8,6 @@ enum Command: Sendable {
     /// The token is also the invitation's text.
     case join(token: String, dialledAt: Int? = nil, checks: [Step] = [])
     case joinAgain(proxy: String)
-    /// On a machine that is a Node already, whose pods the daemon cuts off until the kubelet has the node address.
-    case joinNode(exposes: Bool)
 
     private struct Invited: Admission {
         let target: FakeMachine
@@ -53,25 +51,15 @@ enum Command: Sendable {
                 return .planned(Self.change(try .worker(existing, record: record, token: token)))
             }
             return .invited(Invited(target: target, token: token, expectedRecord: record, checks: checks, dialledPort: port))
-        case .joinNode(let exposes):
-            let origin = SetupRecord.Origin(cluster: "aa", invitationText: "one")
-            let record = SetupRecord(name: "m1", origin: origin, addresses: ["203.0.113.11:17000"], kubernetes: false)
-            target.state.withLock { _ = $0.validTokens.insert("one") }
-            let plan: SetupPlan = try .worker(existing, record: record, token: "one")
-            return .planned(
-                SetupChange(
-                    plan, with: ExtraSteps(last: Self.step("last")), rescue: exposes ? Self.step("rescue") : [],
-                    retreat: Self.step("retreat")))
         case .joinAgain(let proxy):
             guard let record = existing.record, let token = existing.secret else { throw SetupError(.usage, "it has not joined") }
             return .planned(Self.change(try .worker(existing, record: record, token: token, proxy: ProxySettings(proxy))))
         }
     }
 
-    private static func step(_ name: String) -> [Step] { [.task(name) { .done }] }
-
     private static func change(_ plan: SetupPlan) -> SetupChange {
-        SetupChange(
+        func step(_ name: String) -> [Step] { [.task(name) { .done }] }
+        return SetupChange(
             plan, with: ExtraSteps(first: step("first"), before: step("before"), after: step("after"), last: step("last")),
             rescue: step("rescue"))
     }

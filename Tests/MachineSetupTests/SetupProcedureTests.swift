@@ -106,28 +106,6 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true])
-    func afterAFailedTrialANodeGetsItsNetworkBackUnlessAnExposureNeedsTheDaemon(exposes: Bool) async throws {
-        try await self.onMachine(of: Self.newWorker) { target in
-            target.state.withLock { $0.failsTrial = true }
-            let error = await #expect(throws: SetupError.self) { try await Command.joinNode(exposes: exposes).run(on: target) }
-            #expect(target.steps.suffix(2) == ["try", exposes ? "rescue" : "retreat"])
-            #expect(error?.description.contains("was stopped again") == !exposes)
-        }
-    }
-
-    @Test func aNodeRetreatsFromTheDaemonsStartUntilItsKubeletIsChanged() async throws {
-        let story = Story(testDescription: "a Node", earlier: nil, command: .joinNode(exposes: false))
-        let steps: [String] = try await self.steps(of: story)
-        let start: Int = try #require(steps.firstIndex(of: "start gotunnel-client"))
-        for index in start + 1..<steps.count {
-            try await self.onMachine(of: story) { target in
-                try? await story.command.run(on: target, fault: (.failure, index))
-                #expect((target.steps.last == "retreat") == (steps[index] != "last"), "\(target.steps)")
-            }
-        }
-    }
-
     @Test func aDeclinedQuestionDoesNotUseUpTheInvitationButADeclinedOfferGoesOn() async throws {
         try await self.onMachine(of: Self.dialledWorker) { target in
             let asking = Command.join(token: "one", dialledAt: 17_100, checks: [.confirm(question: "Go on?", details: "")])

@@ -21,14 +21,15 @@ package struct SetupChange: Sendable {
     let extra: ExtraSteps
     /// These run if the daemon works but the trial fails. An exposure may be the only way to come and repair the machine.
     let rescue: [Step]
-    /// These stop a daemon that harms the machine unless the trial passes. It keeps running if there is a rescue, which needs it.
-    let retreat: [Step]
+    /// Whether a Node gets the node network. Its pods lose their overlay from the daemon's start until the kubelet has the node
+    /// address, which it gets only after the trial.
+    let cutsPodsOff: Bool
 
-    package init(_ plan: SetupPlan, with extra: ExtraSteps = ExtraSteps(), rescue: [Step] = [], retreat: [Step] = []) {
+    package init(_ plan: SetupPlan, with extra: ExtraSteps = ExtraSteps(), rescue: [Step] = [], cutsPodsOff: Bool = false) {
         self.plan = plan
         self.extra = extra
         self.rescue = rescue
-        self.retreat = rescue.isEmpty ? retreat : []
+        self.cutsPodsOff = cutsPodsOff
     }
 }
 

@@ -17,7 +17,6 @@ import Settings
 /// - Repeating the command finishes it, even after `kill -9`.
 /// - Ctrl-C cannot stop a running daemon's change between its first file and its restart.
 /// - A daemon that worked, and keeps its credential, works afterwards: with its new files, or with its earlier ones and their port.
-/// - A Node that worked without the node network gets that state back if the trial fails.
 /// - An old token ends only once the daemon works with the new one.
 package struct SetupProcedure {
     /// The daemon before any change.
@@ -65,18 +64,12 @@ package struct SetupProcedure {
             let isHalfway: Bool = !hasStarted && error as? SetupError != .interrupted
             let failure: any Error = await self.withDaemonsOwnError(error)
             try await self.goBack(by: fallback, from: plan, to: before, after: failure, isHalfway: isHalfway)
-            if hasStarted { try await self.retreat(from: change) }
             throw self.withWayBack(failure, from: plan)
         }
 
-        var hasPassed: Bool = false
         do {
-            try await self.run(self.target.trial(of: plan.record, scope))
-            hasPassed = true
-            try await self.run(extra.last)
+            try await self.run(self.target.trial(of: plan.record, scope) + extra.last)
         } catch {
-            // Once the trial has passed, the kubelet may depend on the daemon.
-            if !hasPassed { try await self.retreat(from: change) }
             try await self.run(change.rescue)
             throw (error as? SetupTrial.Failure).map { self.notReady(change, because: $0) } ?? error
         }
@@ -216,12 +209,6 @@ package struct SetupProcedure {
             "the earlier configuration was put back, because the new one \(fallback.failure): \(error)")
     }
 
-    private func retreat(from change: SetupChange) async throws {
-        let hold: AnyObject = self.target.holdInterruptions()
-        defer { withExtendedLifetime(hold) {} }
-        try await self.run(change.retreat)
-    }
-
     /// All that a wait sees of a daemon that has ended is that nothing answers.
     private func withDaemonsOwnError(_ error: any Error) async -> any Error {
         guard let timeout = (error as? SetupError)?.timeout, case .silent = await self.target.daemonState(),
@@ -239,7 +226,8 @@ package struct SetupProcedure {
     private func notReady(_ change: SetupChange, because failure: SetupTrial.Failure) -> any Error {
         self.console.showRemainingWarnings()
         let plan: SetupPlan = change.plan
-        let state: String = change.retreat.isEmpty ? "runs, but is not ready" : "was stopped again, because it is not ready"
+        let state: String =
+            "runs, but is not ready" + (change.cutsPodsOff ? ", and until it is, its pods reach no other Node" : "")
         let leave: String = "gotunnelctl leave" + (self.existing.machine.instance.map { " --instance \($0)" } ?? "")
         let wayBack: String? = plan.move?.wayBack ?? (self.existing.record == nil ? leave : nil)
         return SetupError(

@@ -101,11 +101,7 @@ def test_an_agent_that_does_not_come_back_gets_its_files_back(world, debs):
         assert not w1.path(FILE).exists()
 
 
-def test_a_node_that_fails_the_trial_gets_its_overlay_back(world, debs):
-    def overlay_leaves():
-        return w1.attempt("bash", "-c", f"echo > /dev/udp/{C1}/8472").returncode == 0 and "gotunnel0" not in w1.run(
-            "ip", "route", "get", C1, "ipproto", "udp", "dport", "8472")
-
+def test_a_node_that_fails_the_trial_is_told_that_its_pods_are_cut_off(world, debs):
     world.api_host = "0.0.0.0"
     world.host("c1", C1)
     world.init("c1")
@@ -113,14 +109,8 @@ def test_a_node_that_fails_the_trial_gets_its_overlay_back(world, debs):
         w1.run("sh", "-ec", "mkdir -p /etc/kubernetes; touch /etc/kubernetes/kubelet.conf")
         w1.run("nft", "table ip other { chain in { type filter hook input priority 0 ; iifname gotunnel0 drop ; } ; }")
         failed = attempt(w1, "join", world["c1"].invite("w1"))
-        assert failed.returncode == 69 and "was stopped again" in failed.stderr, failed
-        assert overlay_leaves()
-        assert "gotunnel_nodes" not in w1.run("nft", "list", "tables")
-        assert w1.attempt("systemctl", "is-enabled", "gotunnel-client").stdout == "disabled\n"
-
-        w1.run("nft", "delete table ip other")
-        w1.ctl("join")
-        assert not overlay_leaves()
+        assert failed.returncode == 69, failed
+        assert "its pods reach no other Node" in failed.stderr and failed.stderr.endswith("go back with gotunnelctl leave\n")
 
 
 def test_a_linked_worker_gets_its_configuration_back(world, debs):

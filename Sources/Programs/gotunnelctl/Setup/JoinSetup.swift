@@ -80,9 +80,11 @@ struct JoinSetup {
         }
         // With --wait a trial can go on for half an hour, during which the operator may want to log in.
         let extra: ExtraSteps = report.deadline > .now ? ExtraSteps(after: rescue) + kubernetes : kubernetes
-        let retreat: [Step] = joined.record.nodeNetwork == nil ? [] : NodeNetworkSteps(existing, record: joined.record).retreat
-        return SetupChange(
-            try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA), with: extra, rescue: rescue, retreat: retreat)
+        let plan: SetupPlan = try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA)
+        let getsNodeAddress: Bool =
+            existing.role == .client && plan.record.nodeNetwork != nil && plan.record.nodeIP == nil
+            && existing.record?.nodeNetwork == nil
+        return SetupChange(plan, with: extra, rescue: rescue, cutsPodsOff: getsNodeAddress && existing.machine.isKubernetesNode)
     }
 
     /// Adds the exposures, and says what is left to do.

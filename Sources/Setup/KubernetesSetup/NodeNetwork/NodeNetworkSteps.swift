@@ -90,15 +90,6 @@ package struct NodeNetworkSteps: Sendable {
             warnings: self.kubelet?.warnings ?? [])
     }
 
-    /// For a machine that is a Node already. The guard drops its overlay from the daemon's start until the kubelet has the node
-    /// address, which it gets only after the trial. A machine that has had an address may depend on it, and never retreats.
-    package var retreat: [Step] {
-        let file = NodeAssignmentFile(directory: self.existing.stateDirectory)
-        let isNewWorker: Bool = self.kubelet != nil && !self.existing.isRunning && !file.exists
-        guard isNewWorker, self.machine.usesSystemd, self.machine.isKubernetesNode else { return [] }
-        return [.disable([self.machine.unit(of: .client)]), Self.deviceRemoval(forgetting: file)]
-    }
-
     /// A control plane Node cannot take a node address, so the guard would drop its overlay.
     private func refuseControlPlane() throws {
         let signs: [String] =
