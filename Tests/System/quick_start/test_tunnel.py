@@ -110,6 +110,10 @@ def test_leave_and_purge(sandbox, terminal):
 
     sandbox.path("/etc/gotunnel/secrets/kept").touch(0o600)
     sandbox.path("/etc/gotunnel/kubelet.setup").write_text(r'{"path":"\/etc\/default\/kubelet"}')
+    hook = sandbox.path("/etc/systemd/system/k3s-agent.service.d/90-gotunnel.conf")
+    hook.parent.mkdir()
+    hook.touch()
     output = sandbox.run("dpkg", "--purge", *UNITS, "gotunnel-common", timeout=300)
+    assert not hook.exists(), "the next agent would get a node address that no longer exists"
     assert "/etc/gotunnel/secrets/kept" in output.partition("secrets stay")[2]
     assert "/etc/default/kubelet still gives the kubelet a node-ip" in output
