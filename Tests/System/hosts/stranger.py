@@ -36,14 +36,14 @@ def _send(place, address, port, payload=b"?"):
         sender.sendto(payload, (address, port))
 
 
-def _vxlan_frame(mac, target):
-    """With the identifier 1, and an empty datagram inside."""
-    addresses = ip_address("192.0.2.66").packed + ip_address(target).packed
+def vxlan_frame(mac, target, source="192.0.2.66", identifier=1):
+    """With an empty datagram inside, from and to PORT."""
+    addresses = ip_address(source).packed + ip_address(target).packed
     header = struct.pack("!BBHIBBH", 0x45, 0, 28, 0, 64, socket.IPPROTO_UDP, 0) + addresses
     checksum = 0xFFFF - sum(struct.unpack("!10H", header)) % 0xFFFF
     ethernet = bytes.fromhex(mac.replace(":", "")) + b"\x02\0\0\0\0\x66\x08\0"
     packet = header[:10] + struct.pack("!H", checksum) + header[12:] + struct.pack("!4H", PORT, PORT, 8, 0)
-    return struct.pack("!II", 0x08 << 24, 1 << 8) + ethernet + packet
+    return struct.pack("!II", 0x08 << 24, identifier << 8) + ethernet + packet
 
 
 class Door:
@@ -69,7 +69,7 @@ class Door:
 
     def unwraps(self, neighbour, overlay, target):
         """Whether the Node's overlay takes the neighbour's packet."""
-        return self._lets_in(lambda: _send(neighbour.place, neighbour.door, overlay.port, _vxlan_frame(overlay.mac, target)))
+        return self._lets_in(lambda: _send(neighbour.place, neighbour.door, overlay.port, vxlan_frame(overlay.mac, target)))
 
 
 @contextmanager

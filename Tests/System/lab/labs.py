@@ -3,7 +3,9 @@
 from enum import IntEnum, auto
 from functools import partial
 
+from labkit.add_ons import FlanneldWithKubeRouter, FlanneldWithMetalLB
 from labkit.calico import Calico
+from labkit.calico_node import CalicoNode
 from labkit.cilium import Cilium
 from labkit.flannel import DualStackFlannel, Flannel
 from labkit.flanneld import DualStackFlanneld, Flanneld
@@ -32,7 +34,10 @@ CONFORMANCE = _every_path("conformance", cni=Flannel())
 FLANNELD = _every_path("flanneld", cni=Flanneld())
 CILIUM = _every_path("cilium", cni=Cilium())
 CILIUM_EBPF = _every_path("cilium-ebpf", cni=Cilium(replaces_kube_proxy=True), proxy_mode="none")
-REAL_CNIS = (FLANNELD, CILIUM, CILIUM_EBPF)
+CALICO_NODE = _every_path("calico-node", cni=CalicoNode())
+KUBE_ROUTER = _every_path("kube-router", cni=FlanneldWithKubeRouter())
+METALLB = _every_path("metallb", cni=FlanneldWithMetalLB())
+REAL_CNIS = (FLANNELD, CILIUM, CILIUM_EBPF, CALICO_NODE, KUBE_ROUTER, METALLB)
 REAL_DUAL_STACK = (
     _node_network("flanneld-dual-stack", ("c1", "c2", "c3"), cni=DualStackFlanneld(), is_dual_stack=True),
     _node_network("cilium-dual-stack", ("c1", "c2", "c3"), cni=Cilium(has_ipv6=True), is_dual_stack=True),

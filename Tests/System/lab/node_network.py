@@ -61,3 +61,10 @@ def assert_doctor_is_content(host):
     assert result.code == 0
     # A check that was skipped would exit with 0 too.
     assert {finding["status"] for finding in findings if finding["check"] == "nodes"} == {"ok"}, findings
+
+
+def complaints_about_all_nodes():
+    """The warnings and faults of `doctor --nodes` on c1."""
+    report = json.loads(kubelab("exec", "c1", "gotunnelctl", "doctor", "--nodes", "--json").stdout)
+    findings = [finding for daemon in report["daemons"] for finding in daemon["checks"]]
+    return [finding for finding in findings if finding["status"] in ("warning", "fault")]

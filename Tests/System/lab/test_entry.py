@@ -1,7 +1,12 @@
 """Under each CNI, a container on a worker reaches the cluster, and the worker's neighbour only its Services."""
 
+import json
+
 import pytest
+from labkit.lab import run
 from tunnelkit import commands, hosts
+
+from hosts import stranger
 
 from . import podnet
 from .labs import CALICO, FLANNEL, KUBECONFIG, QUICK, REAL_CNIS
@@ -52,3 +57,42 @@ def test_a_neighbour_that_routes_through_a_worker_reaches_no_other_nodes_pod():
                 called.recv(1)
     finally:
         hosts.run(neighbour.namespace, f"ip route delete {route}")
+
+
+@pytest.mark.labs(*REAL_CNIS)
+def test_a_neighbour_that_routes_through_a_worker_reaches_no_node():
+    neighbour, target = podnet.host("nat1"), podnet.host("w2", internal_ips()["w2"], stranger.PORT)
+    route = f"{target.address} via 192.168.1.10"
+    hosts.run(neighbour.namespace, f"ip route add {route}")
+    try:
+        with target.socket(UDP, target.port, SILENCE) as called:
+            _assert_only_the_insider_gets_in(called, (neighbour, target.address), (podnet.pod("w1"), target.address), target.port)
+    finally:
+        hosts.run(neighbour.namespace, f"ip route delete {route}")
+
+
+@pytest.mark.labs(*REAL_CNIS)
+@pytest.mark.parametrize(("worker", "neighbour", "door"), [("w1", "nat1", "192.168.1.10"), ("w4", "nat2", "203.0.113.24")])
+def test_a_workers_overlay_takes_no_packet_from_a_stranger(worker, neighbour, door):
+    """The pod itself listens, because Cilium's packets bypass the counters of netfilter."""
+    (device,) = json.loads(run(worker, "ip", "-json", "-details", "link", "show", "type", "vxlan"))
+    overlay, pod = device["linkinfo"]["info_data"], podnet.pod(worker)
+    # Cilium's device has no identifier of its own. It reads the sender's identity there, and 2 is the world's.
+    frame = stranger.vxlan_frame(device["address"], pod.address, podnet.pod("c1").address, overlay.get("id") or 2)
+    outsider, insider = (podnet.host(neighbour), door), (podnet.host("c1"), internal_ips()[worker])
+    with pod.socket(UDP, stranger.PORT, SILENCE) as called:
+        _assert_only_the_insider_gets_in(called, outsider, insider, overlay["port"], frame)
+
+
+def _assert_only_the_insider_gets_in(called, outsider, insider, port, payload=b"?"):
+    """Each is a sender, and the address that it uses."""
+    def arrives(sender, address):
+        with sender.socket(UDP) as caller:
+            caller.sendto(payload, (address, port))
+        try:
+            called.recv(1)
+        except TimeoutError:
+            return False
+        return True
+
+    assert (arrives(*outsider), arrives(*insider)) == (False, True)

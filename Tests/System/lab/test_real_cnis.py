@@ -1,23 +1,51 @@
-"""How pods reach the controllers under a real CNI, whose eBPF may bypass netfilter and so interception."""
+"""What only a real CNI shows: eBPF may bypass netfilter and so interception, and NetworkPolicies are enforced."""
 
 import time
 
 import pytest
 from labkit import probes, tunnel
-from labkit.lab import kubectl, kubelab, run, wait_for
+from labkit.lab import kubectl, kubelab, run, temporary_objects, wait_for
 from labkit.probes import Probe
 
 from .faults import silent_cut
 from .health import wait_until_settled
-from .labs import REAL_CNIS, Stage
+from .labs import CALICO_NODE, CILIUM, CILIUM_EBPF, KUBE_ROUTER, REAL_CNIS, Stage
+from .node_network import complaints_about_all_nodes
 
 pytestmark = pytest.mark.labs(*REAL_CNIS)
 
 POD = Probe("w1").name
 
 
-def _status(url):
-    return kubelab("kubectl", "exec", POD, "--", "curl", "-sk", "-m3", "-o/dev/null", "-w%{http_code}", url).stdout
+def _status(url, pod=POD):
+    return kubelab("kubectl", "exec", pod, "--", "curl", "-sk", "-m3", "-o/dev/null", "-w%{http_code}", url).stdout
+
+
+def test_doctor_finds_nothing_on_any_node():
+    assert complaints_about_all_nodes() == []
+
+
+@pytest.mark.labs(CALICO_NODE, KUBE_ROUTER, CILIUM, CILIUM_EBPF)
+def test_a_network_policy_tells_pods_apart_through_the_tunnel():
+    target = Probe("w2")
+    url = f"http://{probes.pod_address(target)}:8080/name"
+    admits_w1 = {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": "admits-w1"},
+        "spec": {
+            "podSelector": {"matchLabels": {"probe": target.name}},
+            "ingress": [{"from": [{"podSelector": {"matchLabels": {"probe": POD}}}]}],
+        },
+    }
+
+    def admitted():
+        return {node for node in ("w1", "w3", "c2") if _status(url, Probe(node).name) == "200"}
+
+    with temporary_objects([admits_w1]):
+        wait_for("only the pod on w1 is admitted", lambda: admitted() == {"w1"})
+        assert [finding for finding in complaints_about_all_nodes() if finding["status"] == "fault"] == []
+    wait_for("all are admitted again", lambda: admitted() == {"w1", "w3", "c2"})
 
 
 def test_a_pod_reaches_controllers_that_its_worker_has_a_route_to():

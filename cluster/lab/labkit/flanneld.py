@@ -1,11 +1,11 @@
 """The real flanneld from $KUBELAB_FLANNEL, in a DaemonSet with the settings of its stock manifest."""
 
-import subprocess
 from pathlib import Path
 from typing import Any
 
 from .flannel import NAMESPACE, DualStackFlannel, Flannel
-from .lab import CACHE, SOURCES, given_programs, kubectl
+from .images import IPTABLES, make_image
+from .lab import given_programs, kubectl
 from .overlay import service_account
 
 
@@ -14,11 +14,7 @@ class Flanneld(Flannel):
 
     def images(self) -> list[Path]:
         program = given_programs("KUBELAB_FLANNEL", "flanneld") / "flanneld"
-        archive = CACHE / "flanneld.tar"
-        contents = ["--file", f"/opt/bin/flanneld={program}", "--tree", *map(str, Path("/usr/lib").glob("*/xtables"))]
-        contents += ["--program", "nft", *(f"{name}{end}" for name in ("iptables", "ip6tables") for end in ("", "-restore"))]
-        subprocess.run([SOURCES / "cluster/lab/mkimage.py", archive, "localhost/flannel-io/flannel:lab", *contents], check=True)
-        return [archive]
+        return [make_image("localhost/flannel-io/flannel:lab", "--file", f"/opt/bin/flanneld={program}", *IPTABLES)]
 
     def manifests(self) -> list[dict[str, Any]]:
         namespace, settings, agent = super().manifests()
