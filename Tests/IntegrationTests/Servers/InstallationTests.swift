@@ -50,7 +50,10 @@ extension Integration {
                     #expect(try await group.servers[own.number - 1].admin.ctl("upgrade").end == .exit(0))
                     try await Self.whenBackup(admin, links: servers)
                     #expect(try await own.finish() == .whole)
-                    #expect(try await Self.clients(of: group.servers[0]).map { $0["backup"].bool } == [nil, true])
+                    // An upgraded server to which the first installation has no link learns of it again by gossip.
+                    try await eventually("the holder and the backup to be listed") {
+                        try await Self.clients(of: group.servers[0]).map { $0["backup"].bool } == [nil, true]
+                    }
                     #expect(!other.log.contains("has taken over"))
                 }
                 for server in group.servers {
