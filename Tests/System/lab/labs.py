@@ -57,6 +57,8 @@ class Stage(IntEnum):
     CLEAN_KUBELET_LOG = auto()
     """No connection to a kubelet is cut, or opened without a TLS handshake."""
     READS_KUBELET_LOG = auto()
+    NOTHING_REFUSED = auto()
+    """No test has sent what the filter refuses, such as a UDP reply to n1. `doctor` would warn of that for ten minutes."""
     DEFAULT = auto()
     SPECS = auto()
     """Kubernetes' own tests run. The host-network probe is gone."""

@@ -10,7 +10,7 @@ from labkit.lab import WORKERS, cgroup2_mount, get, kubectl, main_pid, manifest,
 from labkit.probes import Probe
 
 from . import node_network, podnet, workloads
-from .labs import CALICO, FLANNEL, KUBECONFIG, QUICK, REAL_CNIS
+from .labs import CALICO, FLANNEL, KUBECONFIG, QUICK, REAL_CNIS, Stage
 from .node_network import NODE_CIDR, SILENCE, internal_ips, node_address
 from .podnet import PORT, TCP, UDP
 
@@ -61,6 +61,7 @@ def test_daemons_run_hardened(lab):
 
 
 @pytest.mark.labs(QUICK, CALICO, FLANNEL)
+@pytest.mark.stage(Stage.NOTHING_REFUSED)
 def test_doctor_is_content(lab):
     for node in lab.nodes:
         node_network.assert_doctor_is_content(node)
