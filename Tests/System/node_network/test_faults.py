@@ -7,9 +7,12 @@ import time
 from contextlib import suppress
 
 import pytest
+from tunnelkit import commands
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import CLOSED_PORT, KUBELET_PORT, ask, connect, kernel_state, run, transfer_from
 from tunnelkit.processes import anonymous_memory_bytes
+
+from support import ROOT
 
 from .world import LAN, ORDINARY, SERVERS
 
@@ -103,6 +106,21 @@ def test_what_another_program_removes_comes_back(site, host, damage):
     run(host, damage)
     wait_for("all is as before", is_restored)
     site.wait_for_path("c1", "w1")
+
+
+def test_a_server_that_is_stopped_finishes_replacing_its_table(hosts):
+    """A release before 0.7.0 would never remove the stand-in, so its rules would apply beside that release's own."""
+    library, trigger = hosts.directory / "slow-nftables.so", hosts.directory / "slow"
+    commands.run("cc", "-shared", "-fPIC", f'-DTRIGGER="{trigger}"', "-o", library, ROOT / "Tests/System/support/slow-nftables.c")
+    hosts.start("c1", launcher=["env", f"LD_PRELOAD={library}"])
+    for host in ("c2", "c3", "w1"):
+        hosts.start(host)
+    hosts.wait_for_path("c1", "w1")
+    trigger.touch()
+    run("c1", "nft add rule inet gotunnel_nodes refuse counter")
+    hosts.wait("c1 replaces its table", lambda: "gotunnel_nodes_next" in run("c1", "nft list tables"))
+    assert hosts.children.stop("c1") == 0
+    assert "gotunnel_nodes_next" not in run("c1", "nft list tables")
 
 
 @pytest.mark.load

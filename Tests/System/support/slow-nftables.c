@@ -1,0 +1,12 @@
+// Preloaded into a daemon. Once the file TRIGGER exists, its next replacement of a table pauses after making the stand-in.
+#define _GNU_SOURCE
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+ssize_t send(int descriptor, const void *bytes, size_t count, int flags) {
+    static const char stand_in[] = "gotunnel_nodes_next";
+    ssize_t sent = sendto(descriptor, bytes, count, flags, NULL, 0);
+    if (sent > 0 && memmem(bytes, count, stand_in, sizeof stand_in) && unlink(TRIGGER) == 0) sleep(3);
+    return sent;
+}
