@@ -43,6 +43,7 @@ package final class NodeDevice: Sendable {
         var drops = GuardDrops()
         var outside = OutsideRefusals()
         var hasFlushTimeout: Bool = false
+        var isFileClosed: Bool = false
         var consumers: [PacketDevice.Consumer] = []
         var onChange: @Sendable () -> Void = {}
 
@@ -222,7 +223,11 @@ package final class NodeDevice: Sendable {
     }
 
     /// - Parameter limit: in seconds.
-    package func closeFile(within limit: Double?) async { await self.writer.close(within: limit) }
+    package func closeFile(within limit: Double?) async {
+        // Between two checks: one that wrote after `DiskAccess.close` would block for good, and the handoff waits for it.
+        await self.checks.run { self.state.withLock { $0.isFileClosed = true } }
+        await self.writer.close(within: limit)
+    }
 
     // MARK: Checks
 
@@ -340,7 +345,7 @@ package final class NodeDevice: Sendable {
 
     /// A full disk must not keep the node off the network. The next check tries again.
     private func save(_ contents: NodeAssignmentFile.Contents) {
-        guard self.saved.withLock({ $0 != contents }) else { return }
+        guard !self.state.withLock({ $0.isFileClosed }), self.saved.withLock({ $0 != contents }) else { return }
         // Only the first write is waited for: the file says that there is a device to remove, so it has to precede that.
         if self.file.exists {
             self.unsaved.contents.withLock { $0 = contents }

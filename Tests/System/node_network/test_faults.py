@@ -82,6 +82,24 @@ def test_a_transfer_survives_a_live_upgrade(site, host, report):
         transfer.progress()
 
 
+def test_a_worker_whose_disk_was_always_full_is_upgraded(hosts):
+    state = hosts.directory / "w1/var/lib/gotunnel/client"
+    state.mkdir(parents=True)
+    commands.run("mount", "-t", "tmpfs", "-o", "size=64k,mode=700", "tmpfs", state)
+    try:
+        hosts.wait("w1 answers", hosts.start("w1").status)
+        with pytest.raises(OSError, match="No space left"):
+            (state / "ballast").write_bytes(bytes(1 << 20))
+        for host in SERVERS:
+            hosts.start(host)
+        hosts.wait_for_path("c1", "w1")
+        assert not (hosts["w1"].state / "node-network.json").exists()
+        hosts.upgrade("w1")
+        hosts.wait_for_path("c1", "w1")
+    finally:
+        commands.run("umount", "--lazy", state)
+
+
 def test_the_address_is_there_at_boot_without_any_server(site):
     address = site.node("w1")
     site.children.kill("w1")
@@ -108,6 +126,7 @@ def test_what_another_program_removes_comes_back(site, host, damage):
     site.wait_for_path("c1", "w1")
 
 
+@pytest.mark.needs("cc")
 def test_a_server_that_is_stopped_finishes_replacing_its_table(hosts):
     """A release before 0.7.0 would never remove the stand-in, so its rules would apply beside that release's own."""
     library, trigger = hosts.directory / "slow-nftables.so", hosts.directory / "slow"
