@@ -217,7 +217,8 @@ SCHEDULE = [
     Suite("platforms", "glibc 2.34, emulated arm64, systemd 247", ["release", "arm64"], 900, [
         as_root(system("platforms Tests/System/quick_start -m platforms")),
     ], setup="ci cross"),
-    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", DEBUG, 9000, [
+    # Under emulation, a debug build misses its unit's watchdog and start timeout.
+    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", RELEASE, 9000, [
         Job(system("guest -m 'not root'"), name="build of 0.5.0"),
         as_root(system("guest -m root")),
     ], setup="ci guest"),
