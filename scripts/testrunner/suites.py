@@ -217,8 +217,9 @@ SCHEDULE = [
     Suite("platforms", "glibc 2.34, emulated arm64, systemd 247", ["release", "arm64"], 900, [
         as_root(system("platforms Tests/System/quick_start -m platforms")),
     ], setup="ci cross"),
-    # Under emulation, a debug build misses its unit's watchdog and start timeout.
-    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", RELEASE, 9000, [
+    # The guests run the release programs: under emulation, a debug build misses its unit's watchdog and start timeout.
+    # The packages of 0.5.0 take their notices from the debug build's checkouts.
+    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", BOTH, 9000, [
         Job(system("guest -m 'not root'"), name="build of 0.5.0"),
         as_root(system("guest -m root")),
     ], setup="ci guest"),
