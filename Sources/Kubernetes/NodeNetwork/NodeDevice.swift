@@ -222,7 +222,7 @@ package final class NodeDevice: Sendable {
         await self.checks.run {}
     }
 
-    /// - Parameter limit: in seconds.
+    /// - Parameter limit: in seconds. It bounds the last write, and not the wait for a running check.
     package func closeFile(within limit: Double?) async {
         // Between two checks: one that wrote after `DiskAccess.close` would block for good, and the handoff waits for it.
         await self.checks.run { self.state.withLock { $0.isFileClosed = true } }
