@@ -19,12 +19,18 @@ from .labs import CALICO, FLANNEL
 from .node_network import PAIRS, SILENCE, internal_ips
 from .podnet import REPLY_TIMEOUT, TCP, UDP
 
-pytestmark = [pytest.mark.labs(CALICO, FLANNEL), pytest.mark.parametrize(("near", "far"), PAIRS)]
+pytestmark = pytest.mark.labs(CALICO, FLANNEL)
+
+ROUTED_BY_HAND = ("n1", "w1")
+"""The pair whose caller cannot rely on UDP replies from the other's InternalIP. The manual names this limit."""
+every_pair = pytest.mark.parametrize(("near", "far"), PAIRS)
+pairs_with_udp_replies = pytest.mark.parametrize(("near", "far"), [pair for pair in PAIRS if pair.values != ROUTED_BY_HAND])
 
 THIRD = "c3"
 """A Node that is in no pair."""
 PROTOCOLS = ("tcp", "udp")
 SECOND_RANGE, SECOND_ADDRESS = "10.112.0.0/24", "10.112.0.100"
+LAST_NODE_PORT = 32_767
 FULL_PACKET = 1472
 """The bytes of UDP that fill a Node's MTU."""
 
@@ -50,8 +56,8 @@ def callers(near):
 
 @pytest.fixture
 def answered(near, far):
-    """The protocols in which `near` gets replies from the InternalIP of `far`. The manual names this limit of routes by hand."""
-    return ("tcp",) if (near, far) == ("n1", "w1") else PROTOCOLS
+    """The protocols in which `near` gets replies from the InternalIP of `far`."""
+    return ("tcp",) if (near, far) == ROUTED_BY_HAND else PROTOCOLS
 
 
 @pytest.fixture
@@ -87,6 +93,7 @@ def _health(caller, address, service):
             return response.status
 
 
+@every_pair
 def test_internal_traffic_policy(near, far, service, callers):
     both = service(Backend(near), Backend(far))
     _assert_answered_by({near, far}, callers, both)
@@ -97,6 +104,7 @@ def test_internal_traffic_policy(near, far, service, callers):
         _assert_dropped(caller, both.cluster_address("tcp"))
 
 
+@every_pair
 def test_external_traffic_policy(near, far, service, answered):
     """The caller is a host, because the CNI masquerades a pod that dials another Node."""
     caller, addresses = podnet.host(near), internal_ips()
@@ -113,6 +121,7 @@ def test_external_traffic_policy(near, far, service, answered):
     assert _health(caller, addresses[far], balanced) == 503
 
 
+@every_pair
 def test_external_traffic_policy_with_an_endpoint_on_the_host_network(near, far, service, host_backend, answered):
     """As an ingress controller has it. kube-proxy rewrites the port without masquerading, and no pod's interface follows."""
     addresses = internal_ips()
@@ -126,6 +135,7 @@ def _have_hints(kind):
     return lambda endpoints: all(kind in endpoint.get("hints", {}) for endpoint in endpoints.values())
 
 
+@every_pair
 def test_traffic_distribution_prefers_the_node(near, far, service, callers):
     both = service(Backend(near), Backend(far), trafficDistribution="PreferSameNode")
     both.wait_until("the endpoints name their Nodes", _have_hints("forNodes"))
@@ -143,6 +153,7 @@ def zones(near, far):
     kubectl("label", "nodes", near, far, THIRD, f"{label}-")
 
 
+@every_pair
 @pytest.mark.usefixtures("zones")
 def test_traffic_distribution_prefers_the_zone(far, service, callers):
     both = service(Backend(far), Backend(THIRD))
@@ -154,6 +165,7 @@ def test_traffic_distribution_prefers_the_zone(far, service, callers):
     _assert_answered_by({THIRD}, callers, both)
 
 
+@every_pair
 def test_terminating_endpoint(near, far, service, callers, answered):
     leaving, host, address = Backend(far, "leaving"), podnet.host(near), internal_ips()[far]
     terminating = {"ready": False, "serving": True, "terminating": True}
@@ -184,6 +196,7 @@ def second_range(lab):
         yield
 
 
+@every_pair
 @pytest.mark.usefixtures("second_range")
 def test_second_service_range(far, service, callers):
     added = service(Backend(far), clusterIP=SECOND_ADDRESS)
@@ -193,9 +206,9 @@ def test_second_service_range(far, service, callers):
         assert ask(host, added.cluster_address(port), port)[0] == far
 
 
-def _is_echoed(caller, address, size, timeout=REPLY_TIMEOUT):
+def _is_echoed(caller, address, size, timeout=REPLY_TIMEOUT, source_port=0):
     message = os.urandom(size)
-    with caller.socket(UDP, timeout=timeout) as connection:
+    with caller.socket(UDP, source_port, timeout) as connection:
         connection.connect(address)
         connection.send(message)
         try:
@@ -204,27 +217,32 @@ def _is_echoed(caller, address, size, timeout=REPLY_TIMEOUT):
             return False
 
 
-def test_fragments_to_an_endpoint_on_the_host_network(far, service, callers, host_backend, answered):
+@pytest.mark.parametrize(("near", "far"), [ROUTED_BY_HAND])
+def test_routes_by_hand_get_udp_replies_only_at_an_admitted_port(near, far, service, host_backend):
+    """A ClusterIP is left out: masquerading picks its source port at random, and one in 23 is among the NodePorts."""
+    caller, address, echo = podnet.host(near), internal_ips()[far], service(host_backend, type="NodePort")
+    for target in (address, ECHO), (address, echo.node_port("echo")):
+        wait_for(f"{target} answers", partial(_is_echoed, caller, target, 1, SILENCE, LAST_NODE_PORT), REPLY_TIMEOUT)
+        assert not _is_echoed(caller, target, 1, SILENCE, LAST_NODE_PORT + 1)
+
+
+@pairs_with_udp_replies
+def test_fragments_to_an_endpoint_on_the_host_network(far, service, callers, host_backend):
     """No overlay wraps these, so the tunnel and the filter meet fragments that have no port."""
     address, echo = internal_ips()[far], service(host_backend, type="NodePort")
     targets = (address, ECHO), echo.cluster_address("echo"), (address, echo.node_port("echo"))
-    if "udp" not in answered:
-        assert not any(_is_echoed(podnet.host("n1"), target, 1, SILENCE) for target in targets)
-        return
     for caller, target, size in itertools.product(callers, targets, (1, FULL_PACKET + 1, 4000, 65_507)):
         assert _is_echoed(caller, target, size), f"{size} bytes from {caller.name} to {target}"
 
 
-def test_an_endpoint_on_the_host_network_learns_to_fragment(near, far, service, host_backend, answered):
+@pairs_with_udp_replies
+def test_an_endpoint_on_the_host_network_learns_to_fragment(near, far, service, host_backend):
     """A reply that fits its Node's link has Don't Fragment, and is too long for the pod's. Only ICMP can tell the sender."""
     pod, address = podnet.pod(near), service(host_backend).cluster_address("echo")
     forget = partial(run, far, "ip", "route", "flush", "cache")
     forget()
     try:
         assert not _is_echoed(pod, address, FULL_PACKET, SILENCE)
-        if "udp" not in answered:
-            assert not _is_echoed(pod, address, FULL_PACKET, SILENCE)
-            return
         # A slow machine may still be answering the first.
         wait_for(f"{far} fragments its replies", partial(_is_echoed, pod, address, FULL_PACKET, SILENCE), REPLY_TIMEOUT)
     finally:
