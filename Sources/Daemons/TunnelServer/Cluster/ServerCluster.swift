@@ -32,30 +32,44 @@ final class ServerCluster: Sendable {
         announcer: Announcer, access: AccessEnforcer, rotation: SecretRotation, splitWatch: SplitWatch
     ) {
         let settings = shared.settings.current
-        let directory = shared.directory
-        let logger = shared.logger
-        let hooks = LeaderHooks(
+        self.hooks = LeaderHooks(
             onLeader: settings.cluster?.onLeader ?? [], onFollower: settings.cluster?.onFollower ?? [], server: settings.name,
-            logger: logger)
-        let effects = ClusterEffects(
-            engine: engine, directory: directory, signal: shared.routing.signal, rotation: rotation, loops: loops, hooks: hooks,
-            electionTimeout: plan.configuration.electionTimeout,
-            control: engine.eventLoop, logger: logger
-        ) { [proof = shared.proof] cluster in
+            logger: shared.logger)
+        self.effects = ClusterEffects(
+            engine: engine, directory: shared.directory, signal: shared.routing.signal, rotation: rotation, loops: loops,
+            hooks: self.hooks, electionTimeout: plan.configuration.electionTimeout, control: engine.eventLoop,
+            logger: shared.logger
+        ) { [proof = shared.proof, logger = shared.logger] cluster in
             guard settings.cluster != nil else { return }
             // From now on, peers with another cluster id are refused.
             proof.replace(cluster: cluster.description)
             links.replace(proof.party)
             logger.notice("cluster", metadata: ["id": "\(cluster)"])
         }
-        let writer = StateWriter("port reservations", logger: logger) {
+        self.reservations = StateWriter("port reservations", logger: shared.logger) { [directory = shared.directory] in
             try ReservationFile(directory: settings.stateDirectory).save(directory.reservations)
         }
-        let peers = PeerMemory(
+        self.peers = PeerMemory(
             engine: engine, directory: shared.directory, settings: shared.settings, store: shared.enrolment,
-            stored: plan.knownPeers, logger: shared.logger
-        )
-        engine.onUpdate { [permit = plan.permit, proof = shared.proof] update in
+            stored: plan.knownPeers, logger: shared.logger)
+        self.etcd = Mutex(plan.etcd)
+        self.file = plan.file
+        self.voter = plan.configuration.voter
+        self.engine = engine
+        self.rules = shared.rules
+        self.directory = shared.directory
+        self.logger = shared.logger
+        self.followEngine(plan, proof: shared.proof, links: links, announcer: announcer, access: access, splitWatch: splitWatch)
+        self.followDirectory(loops: loops, routing: shared.routing, announcer: announcer)
+        for (client, record) in plan.reservations { self.directory.merge(record, of: client) }
+    }
+
+    /// Passes the engine's updates on, each after the access rules have seen it.
+    private func followEngine(
+        _ plan: ClusterPlan, proof: PeerProof, links: LinkServer, announcer: Announcer, access: AccessEnforcer,
+        splitWatch: SplitWatch
+    ) {
+        self.engine.onUpdate { [effects, peers, permit = plan.permit] update in
             for update in access.apply(update) { effects.apply(update) }
             switch update {
             case .committed(let index) where index != .zero: permit?.useUp()
@@ -67,7 +81,11 @@ final class ServerCluster: Sendable {
             default: break
             }
         }
-        directory.changes.subscribe { [routing = shared.routing] change in
+    }
+
+    /// Passes on the changes of who is linked where, and of the ports.
+    private func followDirectory(loops: PerLoop<ServerLoop>, routing: RoutingTable, announcer: Announcer) {
+        self.directory.changes.subscribe { [effects, peers, reservations] change in
             switch change {
             case .client(let client): loops.home(of: client).post { $0.sessions.ownersChanged(client) }
             case .ports(let ports): loops.post { $0.sessions.portsChanged(ports) }
@@ -77,21 +95,9 @@ final class ServerCluster: Sendable {
                 announcer.announceServers()
                 routing.nodes?.changes.continuation.yield()
             case .routes(let claims, let client, let server): routing.set(claims, of: client, at: server)
-            case .reservations: writer.schedule()
+            case .reservations: reservations.schedule()
             }
         }
-        for (client, record) in plan.reservations { directory.merge(record, of: client) }
-        self.etcd = Mutex(plan.etcd)
-        self.peers = peers
-        self.file = plan.file
-        self.voter = plan.configuration.voter
-        self.engine = engine
-        self.hooks = hooks
-        self.effects = effects
-        self.reservations = writer
-        self.rules = shared.rules
-        self.directory = directory
-        self.logger = logger
     }
 
     /// The mapped ports that are on disk are known when this returns.

@@ -53,17 +53,11 @@ package final class GotunnelServer: Service {
         let egress = try EgressListeners(settings, configEnvironment)
         let routing = try KubernetesSync.table(for: settings, configEnvironment, logger: logger)
         var rng = SystemRandomNumberGenerator()
-        let instance = inheritedState?.handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
-        let installation = try InstallationID.loadOrCreate(
-            directory: settings.stateDirectory, recovering: ClusterFile.installation(in: settings.stateDirectory), using: &rng
-        ) { logger.warning("installation-id was damaged and is rebuilt", metadata: ["reason": "\($0)"]) }
-        var party = LocalParty(
-            role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
-            software: Version.software)
+        var party = try LocalParty(server: settings, following: inheritedState?.handoff, logger: logger, using: &rng)
         let etcd: EtcdAccess? = try EtcdAccess.load(settings.cluster, in: configEnvironment)
         let plan = try ClusterPlan.load(
             settings, isSetUp: configEnvironment.files.exists(PackageLayout.setupRecord(beside: loaded.path)),
-            installation: party.installation, instance: instance, software: party.software,
+            installation: party.installation, instance: party.instance, software: party.software,
             etcd: etcd, handedOver: try inheritedState?.handoff?.clusterState(), using: &rng)
         party.cluster = settings.cluster == nil ? "" : plan.stored?.cluster?.description ?? ""
         if let state = plan.stored?.state { party.timeline = TimelineGate(state) }
@@ -95,75 +89,31 @@ package final class GotunnelServer: Service {
         _ path: String, _ configEnvironment: ConfigEnvironment, _ credentials: ServerCredentials, _ plan: ClusterPlan,
         engine: ClusterService, shared: SharedState, egress: EgressListeners, lock: StateLock, threads: Int
     ) async throws {
-        let settings = shared.settings.current
         let group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
         let (loops, pinger) = try await ServerLoop.make(on: group, shared)
-        let key = credentials.clusterSecrets.isEmpty ? nil : try PeerKey.loadOrCreate(directory: settings.stateDirectory)
-        let turns = SerialQueue()
-        self.access = AccessEnforcer(
-            credentials: credentials, settings: shared.settings, clusterSettings: shared.clusterSettings, access: shared.access,
-            services: shared.services, admission: shared.admission, proof: shared.proof, cluster: shared.cluster,
-            directory: shared.directory, logger: shared.logger, loops: loops, control: engine.eventLoop)
-        self.enrolment = EnrolmentService(
-            shared, configEnvironment, access: self.access, turns: turns, key: key, voter: plan.configuration.voter,
-            inquiries: InquiryRouter(
-                shared, sessions: await loops.bound { $0.sessions }, configuration: path, environment: configEnvironment))
-        let links = LinkServer(
-            party: shared.proof.party, credentials: credentials.links, gate: HandshakeGate(limit: settings.limits.handshakes),
-            loops: loops.all.map(\.eventLoop), providers: await loops.bound { $0.sessions },
-            observer: HandshakeLog(logger: shared.logger),
-            metrics: shared.metrics,
-            peers: PeerAcceptor(control: engine.controlReceiver, providers: await loops.bound { $0.relay }),
-            keys: self.enrolment, enrolment: self.enrolment)
-        await loops.map { $0.dispatcher.links = links }
-        links.setPeerAddresses(Set(settings.otherPeers.map(\.host)))
-        self.announcer = Announcer(
-            settings: shared.settings, admission: shared.admission, services: shared.services, servers: shared.servers,
-            directory: shared.directory, loops: loops)
+        let parts = ServerAssembly(shared: shared, loops: loops, engine: engine, path: path, configEnvironment: configEnvironment)
+        self.access = parts.accessEnforcer(credentials)
+        self.enrolment = try await parts.enrolmentService(credentials, access: self.access, voter: plan.configuration.voter)
+        let links: LinkServer = await parts.linkServer(credentials, access: self.access, enrolment: self.enrolment)
+        self.announcer = parts.announcer()
         self.cluster = ServerCluster(
             engine, plan: plan, shared: shared, loops: loops, links: links, announcer: self.announcer, access: self.access,
             rotation: self.enrolment.rotation, splitWatch: self.enrolment.splitWatch)
-        self.drainController = DrainController(
-            settings: shared.settings, admission: shared.admission, cluster: engine, directory: shared.directory,
-            announcer: self.announcer, loops: loops, logger: shared.logger)
-        self.reloader = Reloader(
-            path: path, configEnvironment: configEnvironment, settings: shared.settings, budget: shared.budget,
-            access: self.access, turns: turns, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer,
-            nodeDevice: shared.nodeDevice, logger: shared.logger)
-        self.fleet = FleetMonitor(
-            settings: shared.settings, rules: shared.rules, directory: shared.directory, routing: shared.routing,
-            logger: shared.logger,
-            admission: shared.admission, store: shared.enrolment, inbox: shared.fleetInbox, loops: loops,
-            enrolment: self.enrolment,
-            reporter: ServerReporter(
-                directory: shared.directory, admission: shared.admission, services: shared.services,
-                clusterSettings: shared.clusterSettings, nodeDevice: shared.nodeDevice, budget: shared.budget,
-                certificates: self.reloader.certificates, split: shared.split, loops: loops, cluster: engine))
-        self.pinger = pinger
-        self.kubernetes = KubernetesSync(
-            table: shared.routing, metrics: shared.egressMetrics, stateDirectory: settings.stateDirectory, logger: shared.logger)
+        self.drainController = parts.drainController(announcer: self.announcer)
+        self.reloader = parts.reloader(
+            access: self.access, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer)
+        self.fleet = parts.fleetMonitor(enrolment: self.enrolment, reloader: self.reloader)
+        self.kubernetes = parts.kubernetesSync()
         self.listener = LinkListener(links, settings: shared.settings)
-        let first: NIOLoopBound<ServerLoop> = loops.all[0]
-        self.dialer = try await first.eventLoop.submit {
-            let dialer = WorkerDialer(
-                name: shared.name, links: links, environment: first.value.environment, logger: shared.logger)
-            return NIOLoopBound(dialer, eventLoop: first.eventLoop)
-        }.get()
-        self.interception = ServerInterception(
-            settings: shared.settings, podInterception: shared.podInterception, inherited: shared.inherited,
-            logger: shared.logger, refusals: shared.refusals, loops: loops)
+        self.dialer = try await parts.workerDialer(links)
+        self.interception = parts.interception()
+        self.pinger = pinger
         self.shared = shared
         self.loops = loops
         self.group = group
         self.egress = egress
         self.lock = lock
-        self.subscribe(links)
-    }
-
-    /// Connects the components that depend on each other in both directions. `ServerCluster` does that for the cluster's changes.
-    private func subscribe(_ links: LinkServer) {
-        self.access.linkCredentials.subscribe { [weak links] in links?.replace($0) }
-        self.shared.routing.newlyTunnelled.subscribe { [weak access] in access?.review(workers: [$0]) }
+        shared.routing.newlyTunnelled.subscribe { [weak access] in access?.review(workers: [$0]) }
     }
 
     var nodeNetwork: ServerNodeNetwork {
@@ -280,6 +230,22 @@ package final class GotunnelServer: Service {
     var readinessProblem: String? {
         if !self.listener.isListening { return "not listening yet" }
         return self.shared.admission.obstacle
+    }
+}
+
+extension LocalParty {
+    /// A process that takes over a handoff is the same instance to its peers.
+    fileprivate init(
+        server settings: ServerSettings, following handoff: IncomingHandoff?, logger: Logger,
+        using rng: inout some RandomNumberGenerator
+    ) throws {
+        let instance: WireID = handoff.flatMap { WireID($0.header.instance) } ?? WireID.random(using: &rng)
+        let installation = try InstallationID.loadOrCreate(
+            directory: settings.stateDirectory, recovering: ClusterFile.installation(in: settings.stateDirectory), using: &rng
+        ) { logger.warning("installation-id was damaged and is rebuilt", metadata: ["reason": "\($0)"]) }
+        self.init(
+            role: .server, name: settings.name, installation: WireID(bytes: installation.bytes) ?? instance, instance: instance,
+            software: Version.software)
     }
 }
 
