@@ -11,7 +11,7 @@ import Testing
     @Test func thePauseBetweenOffersDoublesUpToALimit() {
         var schedule = OfferSchedule()
         let due = (0...130).filter {
-            schedule.turn(for: self.ballot, timeout: .seconds(1), now: self.start + .seconds($0)) != .notDue
+            schedule.takeTurn(for: self.ballot, timeout: .seconds(1), now: self.start + .seconds($0))
         }
         #expect(due == [0, 1, 3, 7, 15, 31, 63, 95, 127])
     }
@@ -19,15 +19,8 @@ import Testing
     @Test func aNewLeaderGetsAnOfferAtOnce() {
         var schedule = OfferSchedule()
         let turns = [(2, 0), (2, 1), (2, 1), (3, 1)].map { (term: UInt64, second: Int) in
-            schedule.turn(for: Ballot(term: term, sequence: 0), timeout: .seconds(1), now: self.start + .seconds(second))
+            schedule.takeTurn(for: Ballot(term: term, sequence: 0), timeout: .seconds(1), now: self.start + .seconds(second))
         }
-        #expect(turns == [.first, .repeated, .notDue, .first])
-    }
-
-    @Test func takeoversAreLimitedUntilSomethingIsCommitted() {
-        var schedule = OfferSchedule()
-        let allowed = (0..<5).map { _ in schedule.allowsTakeover(settled: self.ballot) }
-        let isAllowedLater = schedule.allowsTakeover(settled: Ballot(term: 9, sequence: 0))
-        #expect(allowed == [true, true, true, false, false] && isAllowedLater)
+        #expect(turns == [true, true, false, true])
     }
 }

@@ -19,7 +19,6 @@ import TunnelWire
         return cluster
     }
 
-    /// What a leader of version 0.7.0 does with an offer.
     private static func isOffer(_ message: ClusterMessage) -> Bool {
         if case .engine(.copy) = message { true } else { false }
     }
@@ -78,6 +77,20 @@ import TunnelWire
         #expect(cluster.reportingSplit.contains(4) && cluster.term == term)
         cluster.net.loses = { _, _, _ in false }
         cluster.net.run(seconds: 20)
+        try cluster.expectWhole(with: ["w2", "w3"])
+    }
+
+    @Test(arguments: [3, 5], Self.seeds)
+    func aVoterWhoseOffersAreLostLeavesTheLeaderAlone(voters: Int, seed: UInt64) throws {
+        let reverted = Array(1...voters / 2 + 1)
+        var cluster = try self.cluster(voters: voters, reverting: reverted, seed: seed)
+        cluster.net.loses = { message, _, _ in Self.isOffer(message) }
+        cluster.start(reverted)
+        let term = cluster.term
+        cluster.start(cluster.machines, thenWait: 60)
+        #expect(cluster.term == term && cluster.workers(at: voters) == ["w2", "w3"])
+        cluster.net.loses = { _, _, _ in false }
+        cluster.net.run(seconds: 60)
         try cluster.expectWhole(with: ["w2", "w3"])
     }
 
@@ -147,30 +160,5 @@ import TunnelWire
         try cluster.revoke("w2", at: 1)
         cluster.start([3], thenWait: 60)
         #expect(cluster.reportingSplit == [1, 2, 3] && cluster.workers(at: 1) == ["w1", "w3"])
-    }
-
-    @Test(arguments: [3, 5], Self.seeds)
-    func aVoterTakesOverFromALeaderThatIgnoresOffers(voters: Int, seed: UInt64) throws {
-        let reverted = Array(1...voters / 2 + 1)
-        var cluster = try self.cluster(voters: voters, reverting: reverted, seed: seed)
-        cluster.net.loses = { message, _, _ in Self.isOffer(message) }
-        cluster.start(reverted)
-        cluster.start(cluster.machines)
-        try cluster.expectWhole(with: ["w2", "w3"])
-    }
-
-    @Test(arguments: Self.seeds)
-    func aVoterThatCannotWinLeavesTheLeaderAlone(seed: UInt64) throws {
-        var cluster = try self.cluster(seed: seed)
-        cluster.net.loses = { message, from, to in
-            if case .election(.voteReply) = message { from == 3 || to == 3 } else { Self.isOffer(message) }
-        }
-        cluster.start([1, 2])
-        let first = cluster.term
-        cluster.start([3], thenWait: 60)
-        let last = cluster.term
-        cluster.net.run(seconds: 120)
-        #expect(last > first && cluster.term == last && cluster.leaders.count == 1)
-        #expect(cluster.reportingSplit == [1, 2, 3] && cluster.workers(at: 3) == ["w2", "w3"])
     }
 }

@@ -23,7 +23,7 @@ extension ClusterNode {
         case .election(let message):
             guard self.sharesRaft(with: name) else { return }
             if case .heartbeat(let heartbeat) = message, self.refusals[name] == .behind(term: heartbeat.term) {
-                self.repeatOffer(to: name, after: heartbeat, now, &rng)
+                self.repeatOffer(to: name, after: heartbeat, now)
                 return
             }
             if case .heartbeatReply(let reply) = message { self.checkTerm(by: reply, now, &rng) }

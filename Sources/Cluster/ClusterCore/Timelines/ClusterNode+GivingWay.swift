@@ -17,16 +17,12 @@ extension ClusterNode {
     }
 
     /// Called with each heartbeat of a refused leader.
-    mutating func repeatOffer(
-        to leader: ServerName, after heartbeat: LeaderHeartbeat, _ now: Instant, _ rng: inout some RandomNumberGenerator
-    ) {
+    mutating func repeatOffer(to leader: ServerName, after heartbeat: LeaderHeartbeat, _ now: Instant) {
         // A leader that has committed a later write has changed something.
         guard let ballot = self.offers.ballot, ballot == heartbeat.committed, heartbeat.term == self.election.term,
-            ballot.term == heartbeat.term, self.offer(to: leader, at: ballot, now) == .repeated
+            ballot.term == heartbeat.term
         else { return }
-        // The winner of an election keeps its own state if its voters' are only behind, whichever version they run.
-        guard self.reachesQuorum, self.offers.allowsTakeover(settled: self.assignments.settledBallot) else { return }
-        self.perform(self.election.takeOver(self.electorate, now: now, rng: &rng), now, &rng)
+        self.offer(to: leader, at: ballot, now)
     }
 
     /// With etcd, the leader's state is the one in the prefix.
@@ -37,20 +33,9 @@ extension ClusterNode {
         self.offerState(to: peer, holding: contents.state, at: report.position.ballot, now)
     }
 
-    @discardableResult
-    private mutating func offer(to leader: ServerName, at ballot: Ballot, _ now: Instant) -> OfferSchedule.Turn {
-        let turn: OfferSchedule.Turn = self.offers.turn(for: ballot, timeout: self.configuration.electionTimeout, now: now)
-        if turn != .notDue { self.actions.append(.send(.engine(self.copy), to: leader)) }
-        return turn
-    }
-
-    /// Whether this server is a voter, and is linked with enough others to be elected.
-    private var reachesQuorum: Bool {
-        let context: AssignmentsContext = self.context
-        let present: [Voter] = self.assignments.state.voters.voters.filter { voter in
-            context.voter(at: voter.name) == voter.id && self.refusals[voter.name] != .diverged
-        }
-        return present.contains(self.configuration.voter) && self.electorate.isEnough(present)
+    private mutating func offer(to leader: ServerName, at ballot: Ballot, _ now: Instant) {
+        guard self.offers.takeTurn(for: ballot, timeout: self.configuration.electionTimeout, now: now) else { return }
+        self.actions.append(.send(.engine(self.copy), to: leader))
     }
 
     // MARK: As the leader that is behind
