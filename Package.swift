@@ -284,7 +284,10 @@ let package = Package(
         // Programs
         library(
             "DaemonCommands", in: .programs,
-            ["Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelWire", "ArgumentParser"]),
+            [
+                "AdminClient", "AdminModel", "Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer",
+                "TunnelWire", "ArgumentParser",
+            ]),
         program("gotunnel-client", in: .programs, ["DaemonCommands", "ArgumentParser"]),
         program("gotunnel-server", in: .programs, ["DaemonCommands", "ArgumentParser"]),
         program(

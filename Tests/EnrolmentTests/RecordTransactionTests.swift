@@ -90,19 +90,13 @@ import TunnelWire
     }
 
     @Test mutating func aMachineThatWouldLoseItsPlaceIsRefused() throws {
-        var worker = MachineRecord(key: Self.key(100), since: self.now)
-        worker.place.nodeIP = IPAddress("10.0.0.21")
-        self.records["worker/n1"] = worker.bytes
         try self.invite("*", uses: 5, replaces: true)
-        let cases = [
-            ("n1", Applicant(readsPlace: false), "before 0.5.0"), ("n2", Applicant(nodeIP: .loopback), "--node-ip 127.0.0.1"),
-        ]
-        for (name, applicant, reason) in cases {
-            let error = #expect(throws: EnrolmentError.self) {
-                try self.commit { try $0.join(name, invitation: Self.key(1), credential: Self.key(101), by: applicant) }
+        let error = #expect(throws: EnrolmentError.self) {
+            try self.commit {
+                try $0.join("n2", invitation: Self.key(1), credential: Self.key(101), by: Applicant(nodeIP: .loopback))
             }
-            #expect(error?.description.contains(reason) == true)
         }
+        #expect(error?.description.contains("--node-ip 127.0.0.1") == true)
     }
 
     @Test mutating func anInvitationAdmitsItsNameOnce() throws {

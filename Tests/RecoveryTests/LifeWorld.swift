@@ -108,7 +108,7 @@ struct LifeWorld {
         let outcome = self.administer(.addVoter(name))
         try self.expect("its vote", outcome, .done)
         try self.commit { $0.completeJoin(ofController: name) }
-        try self.commit { $0.reinstate(controller: name, installation: WireID(high: 1, low: 1)) }
+        try self.commit { $0.reinstate(controller: name) }
         self.model.formerControllers.remove(name)
     }
 

@@ -227,7 +227,7 @@ struct MistakeWorld {
 
     private mutating func addVoter(_ name: String, at machine: Int) throws {
         guard let host = self.ledHost(machine), try self.administer(.addVoter(name), at: machine) else { return }
-        try self.commit(at: machine) { $0.reinstate(controller: name, installation: WireID(high: 1, low: 1)) }
+        try self.commit(at: machine) { $0.reinstate(controller: name) }
         self.expectations[host.timeline]?.voters.insert(name)
         self.expectations[host.timeline]?.left.removeAll { $0.name == name }
         self.expectations[host.timeline]?.removed.removeAll { $0.name == name }

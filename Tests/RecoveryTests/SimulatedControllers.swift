@@ -37,7 +37,7 @@ struct SimulatedControllers {
             view.records = node.records
             view.retired = node.retired
             view.refused = node.refused
-            view.linked = self.links.mapValues { _ in true }
+            view.linked = Set(self.links.keys)
             return view
         }
 

@@ -27,7 +27,7 @@ import TunnelWire
 
     @Test func eachServersPortsApplyToItsOwnMachineAndToOrdinaryNodes() {
         let nonWorkers = [Self.node, 0x0A00_0002, 0x0A00_0003]
-        func ports(second: NodeNetworkInfo.Details?) -> [[String]] {
+        func ports(second: NodeNetworkInfo.Details) -> [[String]] {
             let infos = zip(nonWorkers, [.init(ownPorts: [22...22]), second]).map {
                 NodeNetworkInfo(address: Self.first, nonWorkers: nonWorkers, own: [$0], details: $1)
             }
@@ -35,7 +35,6 @@ import TunnelWire
             return nonWorkers.map { merged?.portsByNode[$0.ip]?.map(\.description).sorted() ?? [] }
         }
         #expect(ports(second: .init()) == [["22"], [], ["22"]])
-        #expect(ports(second: nil)[1] == ["1-65535"], "version 0.3.0 may admit any port")
     }
 
     @Test func aControllersPortsStayUntilItsOwnServerSaysOtherwise() {

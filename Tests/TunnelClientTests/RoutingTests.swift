@@ -40,7 +40,7 @@ import Testing
 
     @Test func aSilentServerThatAllOthersReportDeadIsGivenUp() {
         #expect(FailFast.deadServers(among: [self.silent, self.link("b", ["a"]), self.link("c", ["a"])]) == ["a"])
-        // A server of an older version reports nothing.
+        // A server that has just been linked has reported nothing.
         #expect(FailFast.deadServers(among: [self.silent, self.link("b", ["a"]), self.link("c", nil)]) == ["a"])
     }
 

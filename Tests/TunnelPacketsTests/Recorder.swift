@@ -7,7 +7,6 @@ import TunnelWire
 /// A link or a device.
 final class Recorder: PacketLink, PacketSink {
     var isEnded = false
-    var takesIPv6 = true
     var isPeerRestarting = false
     var fitness = PacketPath.Fitness.ready
     var runs: [[Packet]] = []

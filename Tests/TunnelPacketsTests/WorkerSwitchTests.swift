@@ -54,16 +54,6 @@ import TunnelWire
         #expect(worker.link(for: packet()) === usual)
     }
 
-    @Test func ipv6AvoidsALinkToAnOlderVersion() throws {
-        let (direct, server) = (Recorder(), Recorder())
-        direct.takesIPv6 = false
-        let worker = WorkerSwitch(device: Recorder())
-        (worker.carriers, worker.directLinks) = ([(server, [7])], [2: .chosen(direct)])
-        let ipv6 = try self.echo(from: NodeAddress(1).uniqueLocal, to: NodeAddress(2).uniqueLocal)
-        worker.send([packet(to: 2), ipv6])
-        #expect((direct.runs, server.runs) == ([[packet(to: 2)]], [[ipv6]]))
-    }
-
     @Test func aSilentDirectLinkYieldsToAServer() {
         let direct = Recorder()
         let server = Recorder()

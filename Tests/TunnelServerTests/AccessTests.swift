@@ -133,26 +133,26 @@ import TunnelWire
     private var view = ClusterView()
     private var records = Records()
 
-    private mutating func add(_ name: String, isVoter: Bool = true, reports: Bool? = true, hasKey: Bool = true) {
+    private mutating func add(_ name: String, isVoter: Bool = true, isUp: Bool = true, hasKey: Bool = true) {
         let id = WireID(high: 1, low: UInt64(self.view.members.count))
         let address = PeerAddress(host: name, port: 1)
         self.view.members.append(
             MemberView(
-                name: name, state: reports == nil ? .dead : .alive, incarnation: Incarnation(generation: 1), addresses: [address],
+                name: name, state: isUp ? .alive : .dead, incarnation: Incarnation(generation: 1), addresses: [address],
                 id: id))
         let voters = (self.view.leadership?.voters.voters ?? []) + (isVoter ? [Voter(name: name, id: id)] : [])
         self.view.leadership = Leadership(
             role: .leader, term: 1, leader: "c1", cluster: id, voters: VoterSet(epoch: 1, voters: voters), isServing: true,
             engine: .embedded)
-        self.view.linked[name] = name == "c1" ? nil : reports
-        self.view.reports[name] = reports == true ? ServerReport() : nil
+        if isUp, name != "c1" { self.view.linked.insert(name) }
+        self.view.reports[name] = isUp ? ServerReport() : nil
         if hasKey { self.records["server/\(name)"] = ServerKeyRecord(id: id, publicKey: Array(repeating: 1, count: 32)).bytes }
     }
 
     @Test mutating func onlyVotersGetANewSecret() {
         for name in ["c1", "c2"] { self.add(name) }
-        self.add("down", reports: nil)
-        self.add("keyless", reports: nil, hasKey: false)
+        self.add("down", isUp: false)
+        self.add("keyless", isUp: false, hasKey: false)
         self.add("removed", isVoter: false)
         self.view.retired = ["removed"]
         let plan = RotationPlan(on: "c1", self.view, self.records, force: false)
@@ -166,40 +166,31 @@ import TunnelWire
                 == true)
     }
 
-    @Test mutating func aLearnerOrAnOldVersionStopsARotation() {
+    @Test mutating func aLearnerStopsARotation() {
         self.add("c1")
         self.add("learner", isVoter: false)
         #expect(
             RotationPlan(on: "c1", self.view, self.records, force: false).obstacle?.hasPrefix("learner is linked but not a voter")
                 == true)
         #expect(RotationPlan(on: "c1", self.view, self.records, force: true).obstacle == nil)
-        self.add("old", reports: false, hasKey: false)
-        #expect(
-            RotationPlan(on: "c1", self.view, self.records, force: true).obstacle
-                == "old runs a version before 0.3.0: upgrade it first")
     }
 
     @Test mutating func aChangeIsConfirmedOnlyByServersThatReportIt() {
         for name in ["c1", "behind"] { self.add(name) }
-        self.add("down", reports: nil)
-        self.add("old", reports: false)
-        self.add("gone", isVoter: false, reports: nil)
+        self.add("down", isUp: false)
+        self.add("gone", isVoter: false, isUp: false)
         let index = CommitIndex(era: 0, ballot: Ballot(term: 1, sequence: 1))
         self.view.reports["c1"]?.enforced = index
         let confirmation = Confirmation(of: index, in: self.view)
         #expect(confirmation.confirmed == ["c1"])
-        #expect(
-            confirmation.missing == [
-                "behind": "it has not received the change", "down": "it is not linked", "old": "it runs a version before 0.3.0",
-            ])
+        #expect(confirmation.missing == ["behind": "it has not received the change", "down": "it is not linked"])
         #expect(confirmation.isPending)
     }
 
     @Test func aNewServerWaitsForAPeerThatMayHaveSettings() {
         var (exchange, report) = (ReportExchange(), ServerReport())
-        exchange.link("old", supportsReports: false)
         #expect(!exchange.mayHaveSettings)
-        exchange.link("c1", supportsReports: true)
+        exchange.link("c1")
         #expect(exchange.mayHaveSettings)
         #expect(exchange.takeRecipients() == ["c1"])
         #expect(exchange.takeRecipients() == [])

@@ -56,13 +56,6 @@ import TunnelWire
         #expect(try self.file.load()?.state == self.state)
     }
 
-    @Test func aCleanStopLeavesTheReleasedFormat() throws {
-        try self.change(1)
-        try self.writer.compact()
-        #expect(self.firstLine == "gotunnel cluster state 2")
-        #expect(try self.file.load()?.state == self.state)
-    }
-
     @Test func anInterruptedWriteIsIgnored() throws {
         try self.overwrite(with: self.bytes + Data(repeating: 7, count: 30))
         #expect(try self.file.load()?.state == self.state)

@@ -70,7 +70,7 @@ import TunnelWire
         let later = StoredState(generation: 2, term: 5)
         let snapshot: [UInt8] = old.file.snapshot(of: later, id: old.configuration.id)
         #expect(try self.start(Self.peers, handedOver: snapshot).stored == later)
-        #expect(try self.start(Self.peers, handedOver: []).stored?.term == 1, "version 0.4.0 passes none")
+        #expect(try self.start(Self.peers, handedOver: []).stored?.term == 1)
     }
 
     /// That is how an operator takes a server out of its cluster.

@@ -35,6 +35,16 @@ import TunnelWire
         #expect(self.ledger.sighting(of: "w2").lastSeen == 51_000)
     }
 
+    @Test mutating func anOutdatedClientIsListedWhileItKeepsTrying() {
+        let refused = SessionSample(
+            name: "shop", version: "gotunnel/0.7.0", address: "10.0.0.1:1", isSeen: true, isOutdated: true)
+        self.ledger.update([refused], elsewhere: [:], enrolled: [], only: ["shop"], now: 2_000)
+        let rows = self.ledger.page(ListQuery()).rows
+        #expect(rows.map(\.version) == ["gotunnel/0.7.0"] && rows.map(\.state) == [.offline])
+        self.ledger.update([], elsewhere: [:], enrolled: [], now: 200_000)
+        #expect(self.ledger.page(ListQuery()).rows.isEmpty)
+    }
+
     @Test mutating func aPauseOfTheServerDoesNotCountAsSeeingIt() {
         self.update(linked: ["w1"], only: nil, at: 1_000)
         self.update(linked: [], only: [], at: 500_000)

@@ -44,6 +44,18 @@ import Testing
         #expect(ListQuery(filter: "broken_route=true").page(of: listing.rows).rows.map(\.name) == ["w1", "revoked"])
     }
 
+    @Test func anOutdatedMachineIsToldWhatToInstall() {
+        var listing = self.listing { $0.peers = [PeerStatus(name: "c1", addr: "a:1", state: .dead, version: "gotunnel/0.6.0")] }
+        listing.workers = [
+            WorkerRow(name: "w1", state: .offline, version: "gotunnel/0.7.0"),
+            WorkerRow(name: "w2", state: .online, version: "gotunnel/0.8.0"),
+        ]
+        #expect(
+            listing.rows.map(\.findings.first?.text) == [
+                "c1 runs 0.6.0: install 0.8.0 there first", nil, "w1 runs 0.7.0: install 0.8.0 there first", nil,
+            ])
+    }
+
     @Test func aWorkerThatReturnsAtOnceIsNoEvent() {
         var changes = PresenceChanges()
         changes.wentOffline("w1")

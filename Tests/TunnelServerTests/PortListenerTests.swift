@@ -69,7 +69,7 @@ import TunnelWire
         )
     }
 
-    @Test func aHandoffHidesThePortFromAnOldProgram() throws {
+    @Test func aHandoffKeepsThePortWithItsOptions() throws {
         let declaration = ExposureDeclaration(name: "a", mappedPort: 53, isHealthy: true, listener: ListenerOptions(isUDP: true))
         let frozen = try JSONDecoder().decode(
             FrozenClient.Exposure.self, from: JSONEncoder().encode(FrozenClient.Exposure(declaration)))

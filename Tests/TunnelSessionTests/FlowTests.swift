@@ -205,17 +205,6 @@ extension Session {
         #expect(own.allSatisfy(couple.dialer.isLive) && couple.dialer.flowCount == 8)
     }
 
-    @Test func aPeerWithoutTheCapabilityGetsNoFlows() throws {
-        var couple = try Couple()
-        let id = try couple.openFlow()
-        couple.dialer.flood(id, 1)
-        couple.dialer.peerCarriesFlows(false)
-        #expect(couple.dialer.ended() == ["1 unsupported"])
-        #expect(couple.dialer.labels() == ["RESET 1"])
-        let refusal = #expect(throws: Refusal.self) { try couple.dialer.openFlow(.udp(), now: .start) }
-        #expect(refusal?.reason.contains("without UDP") == true)
-    }
-
     @Test func aHandoffResetsFlows() throws {
         var couple = try Couple()
         _ = try couple.openFlow()

@@ -9,7 +9,7 @@ import TunnelWire
     private var sender = WorkerLists()
     private var receiver = WorkerLists()
 
-    init() { self.sender.linkAttached(peerCapabilities: HelloCapability.listChanges) }
+    init() { self.sender.linkAttached() }
 
     private static func paths(_ numbers: some Sequence<UInt32>, lookup: String? = nil, changed: UInt32 = 0) -> ControlMessage {
         let paths = numbers.map { PathReport.Path(address: NodeAddress($0), problem: $0 == changed ? "" : "connection refused") }
@@ -58,14 +58,8 @@ import TunnelWire
         let replayed = self.sender.shorten(Self.introductions(1...4))
         self.receiver = WorkerLists()
         #expect(self.receiver.expand(replayed) == nil)
-        self.sender.linkAttached(peerCapabilities: HelloCapability.listChanges)
+        self.sender.linkAttached()
         try self.pass(Self.introductions(1...4))
-    }
-
-    @Test mutating func anOlderVersionGetsWholeLists() throws {
-        try self.pass(Self.paths(1...3))
-        self.sender.linkAttached(peerCapabilities: HelloCapability.routing)
-        for message in [Self.paths(1...4), Self.paths(1...5)] { #expect(self.sender.shorten(message) == message) }
     }
 
     @Test mutating func aWholeListReplacesWhatIsUnsent() throws {

@@ -22,26 +22,6 @@ import TunnelWire
         #expect(names.serverName == "p1.gotunnel" && names.hint == nil)
     }
 
-    @Test func thePlacementNameIsUsedAfterMisplacedUntilItFails() {
-        let legacy = LegacyPlacement()
-        let names = DialerNames(.client, of: self.party, host: "tunnel.example.org")
-        /// The server names of the attempts that one dial makes.
-        func dial(_ address: String, answers: [HandshakeError]) -> [String] {
-            var sent: [String] = []
-            legacy.dial(address, names, placementName: "old") { names, done in
-                sent.append(names.serverName)
-                done(.failure(answers[sent.count - 1]))
-            } completion: { _ in
-            }
-            return sent
-        }
-        let (misplaced, busy) = (HandshakeError.from(Close(.misplaced, "")), HandshakeError.from(Close(.busy, "")))
-        #expect(dial("a", answers: [misplaced, misplaced]) == ["tunnel.example.org", "old"])
-        #expect(dial("b", answers: [busy]) == ["tunnel.example.org"])
-        #expect(dial("a", answers: [HandshakeError(.tls, "unrecognized name")]) == ["old"])
-        #expect(dial("a", answers: [busy]) == ["tunnel.example.org"])
-    }
-
     @Test(arguments: ["10.0.0.1:17000", "[fd00::1]:1"])
     func theSourceOfAForwardedLinkIsReadBack(text: String) {
         #expect(SocketAddress(shortText: text)?.shortText == text)

@@ -62,6 +62,24 @@ import TunnelWire
         }
     }
 
+    @Test func aDialerSendsNoProofToAnOutdatedServer() throws {
+        var old = self.party(.server)
+        old.software = "gotunnel/0.7.0"
+        let hello = old.hello(method: .token, tokenID: "", nonce: [UInt8](repeating: 2, count: 32), resume: nil)
+        var dialer = self.dialer()
+        _ = try dialer.receive(try self.frames(hello.frame())[0])
+        let error = try #require(self.failure { _ = try dialer.prove() })
+        #expect(error.closeFrame == Close(.versionMismatch, "server-1 runs 0.7.0: install 0.8.0 there first"))
+        #expect(!error.isRefusal, "the HELLO is not authenticated, so the client goes on dialling")
+    }
+
+    @Test func anEndThatNamesNoVersionIsJudgedByItsBits() {
+        var hello = self.party(.server).hello(method: .token, tokenID: "", nonce: [], resume: nil)
+        #expect(HandshakeError.outdated(hello) == nil)
+        hello.capabilities &= ~16_384
+        #expect(HandshakeError.outdated(hello)?.detail == "server-1 runs a version before 0.8.0: install 0.8.0 there first")
+    }
+
     @Test func bothProveThemselves() throws {
         var (dialer, acceptor) = (self.dialer(), try self.acceptor())
         let proof = try self.proof(&dialer, &acceptor)

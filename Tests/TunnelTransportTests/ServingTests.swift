@@ -38,7 +38,7 @@ private final class Served: SessionDelegate, @unchecked Sendable {
         try await self.loop.run {
             self.driver.delegate = self
             try channel.pipeline.syncOperations.addHandler(self.link)
-            try self.driver.attach(self.link, peerReceived: 0, capabilities: 0, unread: ByteBuffer())
+            try self.driver.attach(self.link, peerReceived: 0, unread: ByteBuffer())
         }
     }
 

@@ -40,7 +40,7 @@ import TunnelWire
         let golden = """
             00000000 50 00005b  0001 0001 02 01  02 7731
             000102030405060708090a0b0c0d0e0f 101112131415161718191a1b1c1d1e1f
-            01 63  0000000000000000  \(Self.thirtyTwoHex)  02 6162  03 302e31  00
+            01 63  00000000000cef56  \(Self.thirtyTwoHex)  02 6162  03 302e31  00
             """
         try self.check(hello, golden)
     }
@@ -129,7 +129,6 @@ import TunnelWire
         #expect(LinkFrames.ack(0x0102_0304_0506_0708).bytes == hex("00000000 41 000008  0102030405060708"))
         #expect(LinkFrames.ping(1).bytes == hex("00000000 42 000008  0000000000000001"))
         #expect(LinkFrames.pong(1).bytes == hex("00000000 43 000008  0000000000000001"))
-        #expect(LinkFrames.quickAck.bytes == hex("00000000 c0 000000"))
         let timing = HeartbeatTiming(intervalMilliseconds: 60_000, timeoutMilliseconds: 180_000)
         #expect(timing.frame().bytes == hex("00000000 e8 000008 0000ea60 0002bf20"))
         #expect(FlowMove(.begin, flow: 7, serial: 2).frame().bytes == hex("00000000 f1 00000d 00000007 0000000000000002 01"))
@@ -162,8 +161,8 @@ import TunnelWire
                 results: [
                     ExposureResult(name: "kubelet", mappedPort: nil, problem: nil),
                     ExposureResult(name: "ssh", mappedPort: 20_022, problem: "used"),
-                ]),
-            "00000000 11 000021  0000000000000009 0002  07 6b7562656c6574 0000 00  03 737368 4e36 01 04 75736564")
+                ], defaultAddress: "::"),
+            "00000000 11 000024  0000000000000009 0002  07 6b7562656c6574 0000 00  03 737368 4e36 01 04 75736564  02 3a3a")
     }
 
     @Test func services() throws {

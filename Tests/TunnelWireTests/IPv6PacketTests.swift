@@ -54,12 +54,12 @@ import TunnelWire
     }
 
     /// 2501 bytes in VXLAN. The inner header is at 70, and TCP's at 110.
-    @Test func anOverlaysSegmentsGetRightChecksumsAndAreSplitForOlderPeers() throws {
+    @Test func anOverlaysSegmentsGetRightChecksumsWhenTheyAreSplit() throws {
         let inner = Self.header(next: "06", before: hex(Self.transport) + (0..<2_501).map { UInt8($0 % 251) })
         let udp = hex("c000 2118 0a1f 0000") + [UInt8](repeating: 8, count: 22)
         let bytes = hex("09 44 4600 e803 6e00 1000") + Self.header(next: "11", before: udp + inner)
         let packet = try #require(Packet(ByteBuffer(bytes: bytes)))
-        #expect(packet.needsSplitting(for: HelloCapability.overlaySegments) && !packet.needsSplitting(for: HelloCapability.ipv6))
+        #expect(packet.hasOverlaySegments)
         func sum(_ bytes: ArraySlice<UInt8>, plus initial: Int = 0) -> Int {
             bytes.enumerated().reduce(initial) { $0 + Int($1.element) << ($1.offset.isMultiple(of: 2) ? 8 : 0) } % 0xffff
         }

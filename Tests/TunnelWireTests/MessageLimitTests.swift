@@ -24,7 +24,8 @@ import TunnelWire
         try self.truncate(
             Registered(
                 version: 1,
-                results: [.init(name: "a", mappedPort: 1, problem: "why"), .init(name: "b", mappedPort: nil, problem: nil)]))
+                results: [.init(name: "a", mappedPort: 1, problem: "why"), .init(name: "b", mappedPort: nil, problem: nil)],
+                defaultAddress: "::"))
         try self.truncate(Services([.init(name: "a", isHealthy: true), .init(name: "b", isHealthy: true)]))
         try self.truncate(GoAway(deadlineMilliseconds: 1, reason: "why"))
         try self.truncate(ResumeWindow(milliseconds: 1))
@@ -181,7 +182,8 @@ import TunnelWire
         let registered = Registered(
             version: 1,
             results: Array(
-                repeating: .init(name: name, mappedPort: port, problem: String(repeating: "x", count: 500)), count: 3_000))
+                repeating: .init(name: name, mappedPort: port, problem: String(repeating: "x", count: 500)), count: 3_000),
+            defaultAddress: "::")
         let services = Services(Array(repeating: .init(name: name, isHealthy: true), count: 3_000))
         #expect(register.exposures.count == 254)
         #expect(registered.results.count >= 141)

@@ -14,7 +14,7 @@ import TunnelWire
         return Packet(ByteBuffer(bytes: header + [UInt8](repeating: 0, count: 90 - header.count)))
     }
 
-    @Test func itsFrameIsOneThatOlderPeersSkipWithoutCounting() throws {
+    @Test func itsFrameIsUnsequenced() throws {
         let packet = try #require(Self.packet(Self.segmented))
         #expect((packet.source, packet.destination) == (.ipv4(0xC613_0001), .ipv4(0xC000_0201)))
         #expect(Array(packet.frame().readableBytesView) == rawFrame(0xF0, Array(packet.payload.readableBytesView)))

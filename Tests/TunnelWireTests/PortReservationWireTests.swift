@@ -16,11 +16,4 @@ import TunnelWire
                 })))
 
     @Test func theLargestRecordIsReadBack() { #expect(self.entry.sendableSize != nil) }
-
-    @Test func anEarlierVersionIsSentNone() {
-        let part = RegistryDelta.Part(owner: "a", generation: 1, base: 0, upTo: 1, asOf: 1, collected: 0, entries: [self.entry])
-        let delta = RegistryDelta(parts: [part])
-        #expect(delta.prepared(forPeerKnowingRoutes: false).parts.map(\.entries) == [[]])
-        #expect(delta.prepared(forPeerKnowingRoutes: true).parts == [part])
-    }
 }

@@ -42,7 +42,7 @@ import TunnelWire
         #expect(Self.report.shifted(from: sent, to: 1_000_000).paths.map(\.measurement.time) == [time])
     }
 
-    @Test func aResolutionFollowsAllThatOlderClientsRead() throws {
+    @Test func aResolutionComesLast() throws {
         var answer = Introductions(isEnabled: true)
         answer.resolution = .init(lookup: "a", name: "b", address: 3, isWorker: true)
         #expect(Self.hex(answer.payload()) == "0d0000" + "000000000000" + "01610162" + "0000000301")
@@ -59,7 +59,7 @@ import TunnelWire
         #expect(answer.resolution?.legs?.shifted(to: 90_000).map(\.measurement.time) == [89_000])
     }
 
-    @Test func detailsFollowAllThatOlderServersRead() throws {
+    @Test func detailsComeLast() throws {
         let plain = FleetReport(
             sequence: 1,
             items: ["w1", "w2"].map { .init(name: $0, history: WorkerHistory(), link: WorkerLink(isAttached: true)) })

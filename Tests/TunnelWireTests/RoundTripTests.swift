@@ -34,7 +34,7 @@ import TunnelWire
             hello.minimumVersion = UInt16.random(in: .min ... .max, using: &random)
             hello.maximumVersion = UInt16.random(in: .min ... .max, using: &random)
             hello.capabilities = random.next()
-            if hello.supportsTimelines, Bool.random(using: &random) { hello.timeline = random.wireID() }
+            if hello.capabilities & 65_536 != 0, Bool.random(using: &random) { hello.timeline = random.wireID() }
             try self.check(hello, &random)
             let isEmpty = Bool.random(using: &random)
             try self.check(Proof(link: isEmpty ? [] : random.bytes(32), session: isEmpty ? random.bytes(32) : []), &random)

@@ -32,7 +32,6 @@ import TunnelWire
                         to: Introductions(isEnabled: true, workers: [denied]))), 0xB9, "0001 00000004 01 0001 00000003 00 01"
             ),
             (.introductions(detailed), 0xB3, "05 0000 0007 0000 0001 04 3a3a2f30"),
-            // What is new follows all that version 0.4.0 reads.
             (.paths(PathReport(locator: dualStack)), 0xB2, "05 0001 00 00 0000 0000 11 01 " + ipv6Bytes),
             (
                 .introductions(
@@ -132,24 +131,15 @@ import TunnelWire
             parts: owners.map { .init(owner: $0, generation: 1, base: 0, upTo: 2, asOf: 2, collected: 0, entries: entries) })
     }
 
-    private static func sent(_ delta: RegistryDelta) throws -> RegistryDelta {
-        var bytes = ByteBuffer()
-        RegistryMessage.delta(delta).write(into: &bytes)
-        guard case .delta(let received) = try RegistryMessage(reading: &bytes) else { throw WireError(.unexpected, "a digest") }
-        return received
-    }
-
-    @Test func routesReachOnlyPeersThatKnowThem() throws {
+    @Test func aDeltaIsMarkedAsTrustedAndAnIncompleteOneIsDropped() throws {
         let delta = Self.delta(of: ["a", "b"])
-        #expect(try Self.sent(delta.prepared(forPeerKnowingRoutes: true)).complete(from: "a").parts == delta.parts)
-        let forOld = try Self.sent(delta.prepared(forPeerKnowingRoutes: false))
-        #expect(forOld.parts.flatMap(\.entries).map(\.key.kind) == [.service, .service])
-        // The receiver has been upgraded meanwhile, and would never ask for these versions again.
-        #expect(forOld.complete(from: "a").parts.isEmpty)
-    }
-
-    @Test func anOldPeerIsBelievedOnlyAboutItself() throws {
-        #expect(try Self.sent(Self.delta(of: ["new", "old"])).complete(from: "old").parts.map(\.owner) == ["old"])
+        var whole = ByteBuffer()
+        RegistryMessage.delta(delta).write(into: &whole)
+        #expect(whole.getInteger(at: 1, as: UInt8.self) == 2)
+        var incomplete = whole
+        incomplete.setInteger(UInt8(2 | 4), at: 1)
+        #expect(try RegistryMessage(reading: &whole) == .delta(delta))
+        #expect(try RegistryMessage(reading: &incomplete) == .delta(RegistryDelta(parts: [])))
     }
 }
 

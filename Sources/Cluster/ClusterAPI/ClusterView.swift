@@ -19,8 +19,8 @@ package struct ClusterView: Sendable {
     package var committed = CommitIndex.zero
     /// The latest report of this server and of each linked peer.
     package var reports: [ServerName: ServerReport] = [:]
-    /// The peers with a control link, and whether they send reports, which versions before 0.3.0 do not.
-    package var linked: [ServerName: Bool] = [:]
+    /// The peers with a control link.
+    package var linked: Set<ServerName> = []
     /// The former voters that have not been declared gone.
     package var retired: Set<ServerName> = []
     /// The linked peers that lack changes which this server has committed, and that it therefore does not follow.

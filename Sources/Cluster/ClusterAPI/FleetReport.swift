@@ -3,13 +3,12 @@ import TunnelWire
 
 /// A worker's session on one server.
 package struct WorkerLink: Equatable, Sendable {
-    /// New in version 0.5.0.
     package struct Details: Equatable, Sendable {
         package var toWorker: PathMeasurement?
         package var fromWorker: PathMeasurement?
         /// The worker's own.
         package var report = DaemonReport()
-        /// Another server forwards the link. New in version 0.8.0.
+        /// Another server forwards the link.
         package var isForwarded = false
 
         package init() {}
@@ -86,11 +85,11 @@ package struct FleetReport: Equatable, Sendable {
     /// The sender has missed a report, and asks the receiver to begin again.
     package var wantsAll = false
     package var items: [Item] = []
-    /// The sender's own. New in version 0.5.0.
+    /// The sender's own.
     package var own = DaemonReport()
-    /// The ephemeral workers that the sender has turned away since its last report. New in version 0.6.0.
+    /// The ephemeral workers that the sender has turned away since its last report.
     package var turnedAway: [String] = []
-    /// The sender's clock, in milliseconds since 1970. New in version 0.8.0.
+    /// The sender's clock, in milliseconds since 1970.
     package var time: Int64?
 
     package init(sequence: UInt64, wantsAll: Bool = false, items: [Item] = []) {
@@ -108,7 +107,7 @@ package struct FleetReport: Equatable, Sendable {
             buffer.writeInteger(UInt8(item.link.map { $0.isAttached ? 2 : $0.hasTimedOut ? 3 : 1 } ?? 0))
             if let link = item.link { buffer.writeMultipleIntegers(link.streams, link.roundTrip) }
         }
-        // What is new follows all that older versions read, and is absent from `workers.history`.
+        // What follows is absent from `workers.history`.
         let details: [(Int, WorkerLink.Details)] = self.items.enumerated().compactMap { index, item in
             item.details.map { (index, $0) }
         }

@@ -10,15 +10,10 @@ package struct RegistryKey: Hashable, Comparable, Sendable {
         case service = 2
         /// The owner itself, the name being its own; its record is a `ServerRecord`.
         case server = 3
-        /// The routes that the owner allows one of its clients; its record is a `RouteClaims`. Only servers with
-        /// ``HelloCapability/routing`` can read it.
+        /// The routes that the owner allows one of its clients; its record is a `RouteClaims`.
         case routes = 4
-        /// The ports reserved for a client, linked or not; its record is a `ReservationRecord`. Needs the same capability as
-        /// `routes`.
+        /// The ports reserved for a client, linked or not; its record is a `ReservationRecord`.
         case reservations = 5
-
-        /// Whether only servers with ``HelloCapability/routing`` can read it.
-        package var needsRouting: Bool { self == .routes || self == .reservations }
     }
 
     package var kind: Kind
@@ -95,7 +90,7 @@ package struct ClientRecord: Equatable, Sendable {
     /// older.
     package var since: UInt64
     package var exposures: [ExposureRecord]
-    /// Nil if the record has passed a server of a version before 0.3.0. Encoded at the end of the delta, which those ignore.
+    /// Nil for a session that was handed over without one, until it resumes. Encoded at the end of the delta.
     package var credential: ClientCredential?
 
     package init(
@@ -148,7 +143,7 @@ package struct ExposureRecord: Equatable, Sendable {
     package var port: Port
     /// The health of its target, as reported by the client.
     package var isHealthy: Bool
-    /// Only a fixed port has other options than the default, and only servers with ``HelloCapability/routing`` can read them.
+    /// Only a fixed port has other options than the default.
     package var listener: ListenerOptions
 
     package init(name: String, port: Port, isHealthy: Bool, listener: ListenerOptions = ListenerOptions()) {

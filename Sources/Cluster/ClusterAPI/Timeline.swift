@@ -8,9 +8,6 @@ package struct Timeline: Equatable, Sendable {
     /// See `Records.origins`.
     static let originKey: String = "restore/origin"
 
-    /// That record holds the installation that has taken a former controller's name since a restore.
-    package static func successorKey(_ name: ServerName) -> String { "successor/\(name)" }
-
     /// The high half is the term that the restore has set.
     package var id: WireID
     /// The timeline of the state that was restored.

@@ -16,7 +16,7 @@ package struct TimelineReport: Equatable, Sendable {
     package var isOnlyVoter: Bool = false
     /// A `digest` of each enrolled token; nil if there are too many.
     package var tokens: Set<UInt32>?
-    /// The voter id. Versions before 0.7.0 send neither this nor the fields below, and their installation stands in for it.
+    /// The voter id.
     package var voter: WireID
     package var history = History()
     /// The linked peers that lack what it has committed.
@@ -86,7 +86,6 @@ package struct TimelineReport: Equatable, Sendable {
         var buffer: ByteBuffer = message
         self.name = try buffer.readWireName("server")
         self.installation = try WireID(reading: &buffer)
-        self.voter = self.installation
         self.cluster = try WireID(reading: &buffer)
         self.committed = try CommitIndex(reading: &buffer)
         let flags: UInt8 = try buffer.readWire(UInt8.self, "flags")
@@ -100,7 +99,6 @@ package struct TimelineReport: Equatable, Sendable {
             }
             self.tokens = tokens
         }
-        guard buffer.readableBytes > 0 else { return }
         self.voter = try WireID(reading: &buffer)
         self.history = try History(reading: &buffer)
         for _ in 0..<(try buffer.readWire(UInt8.self, "refusal count")) { self.refused.insert(try buffer.readWireName("server")) }

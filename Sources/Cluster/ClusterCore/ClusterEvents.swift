@@ -18,11 +18,8 @@ package struct PeerIdentity: Equatable, Sendable {
     package var id: WireID
     /// The id of its process.
     package var instance: WireID
-    /// False for version 0.1.0.
-    package var storesRecords: Bool
 
-    package init(name: ServerName, id: WireID, instance: WireID, storesRecords: Bool = true) {
-        self.storesRecords = storesRecords
+    package init(name: ServerName, id: WireID, instance: WireID) {
         self.name = name
         self.id = id
         self.instance = instance

@@ -7,7 +7,6 @@ extension ClusterNode {
 
     mutating func link(_ peer: PeerIdentity, _ now: Instant, _ rng: inout some RandomNumberGenerator) {
         self.linked[peer.name] = peer
-        if peer.storesRecords { self.upgraded.insert(peer.name) } else { self.upgraded.remove(peer.name) }
         self.reporting.lastSent = nil
         self.unsync(peer.name)
         self.perform(self.membership.linked(peer, now: now, rng: &rng), now, &rng)
@@ -80,15 +79,6 @@ extension ClusterNode {
             self.actions.append(.answered(id: id, .refused(reason)))
             return
         }
-        if case .write = command, let obstacle = self.obstacleToRecords(upgraded: self.upgraded.filter(self.isReachable)) {
-            self.actions.append(.answered(id: id, .refused(obstacle)))
-            return
-        }
-        // The leader may be too old to understand the request.
-        if case .migrate = command, let name = self.linked.values.filter({ !$0.storesRecords }).map(\.name).min() {
-            self.actions.append(.answered(id: id, .refused("the server \(name) runs version 0.1.0: upgrade it first")))
-            return
-        }
         guard command == .bootstrap else {
             self.request(id, .command(self.meant(by: command)), now, &rng)
             return
@@ -101,18 +91,6 @@ extension ClusterNode {
         self.bootstrap = (Electorate.BootstrapPeers(count: self.linked.count + 1, digest: 0), id, now + .seconds(10))
         guard self.engine == .embedded else { return }
         self.perform(self.election.campaignNow(self.electorate, now: now, rng: &rng), now, &rng)
-    }
-
-    /// Why the first record cannot be written yet: a server of version 0.1.0 could not read the state any more.
-    /// - Parameter upgraded: the peers that are taken to run a later version.
-    func obstacleToRecords(upgraded: Set<ServerName>) -> String? {
-        guard self.assignments.state.records == nil else { return nil }
-        let present = self.members.filter { $0.state != .dead && $0.state != .left }.map(\.name)
-        let others = Set(present + self.assignments.state.voters.voters.map(\.name)).subtracting([self.configuration.name])
-        guard let name = others.subtracting(upgraded).min() else { return nil }
-        return self.isReachable(name)
-            ? "the server \(name) runs version 0.1.0, which has no enrolment: upgrade it first"
-            : "the server \(name) is not connected, so its version is unknown: start it, or run gotunnelctl cluster remove \(name)"
     }
 
     /// Turns the removal of a server that is already removed into `forgetVoter`. This must be decided here: the leader cannot

@@ -23,8 +23,6 @@ package struct ClusterNode: Sendable {
     var store = StoreQueue()
     /// The peers with a control link.
     var linked: [ServerName: PeerIdentity] = [:]
-    /// The peers that did not run version 0.1.0 when they were last linked.
-    var upgraded: Set<ServerName> = []
     /// The linked peers with which members have been exchanged; only they take part in registry exchanges.
     var synced: Set<ServerName> = []
     /// Digests that arrived before the member exchange, which uses another connection.

@@ -16,20 +16,15 @@ extension RecordTransaction {
         }
         self.completeJoin(ofController: name)
         self.write(RecordKind.server.key(name), nil)
-        self.write(Timeline.successorKey(name), nil)
         self.releaseAddress(ofServer: name)
         self.write(FormerController.key(name), former.bytes)
         return true
     }
 
     /// A controller of this name is a voter again.
-    package mutating func reinstate(controller name: String, installation: WireID) {
+    package mutating func reinstate(controller name: String) {
         guard self.voters.contains(name) else { return }
         self.write(FormerController.key(name), nil)
-        guard self.records.timeline != nil else { return }
-        var buffer = ByteBuffer()
-        installation.write(into: &buffer)
-        self.write(Timeline.successorKey(name), Array(buffer.readableBytesView))
     }
 
     package mutating func noteRemoval(ofWorker name: String) {

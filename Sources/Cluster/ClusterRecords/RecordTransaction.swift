@@ -94,7 +94,7 @@ package struct RecordTransaction {
         let kept: AuthenticationKey? = terms.role == .worker ? currentID.flatMap { old?.key(withID: $0) } : nil
         var machine: MachineRecord = invitation.enrolment(with: kept ?? credential, over: old, at: self.now)
         machine.nextKey = kept == nil ? nil : credential
-        try applicant.expect(machine.place, for: name, invited: invitation.place)
+        try applicant.expect(machine.place, for: name)
         try self.expectAvailable(machine.place, for: name, having: old?.place ?? WorkerPlace())
         try self.add(machineKey, machine.bytes)
         invitation.usesLeft -= 1

@@ -54,13 +54,11 @@ final class ClusterDisk: Sendable {
     /// Calls `body` after the write in progress.
     func whenIdle(_ body: @escaping @Sendable () -> Void) { self.queue.async(execute: body) }
 
-    /// Finishes the writes that were requested and compacts the file, then calls `done`. If that fails, the file is still valid.
-    /// Later writes are neither made nor confirmed.
+    /// Finishes the writes that were requested, then calls `done`. Later writes are neither made nor confirmed.
     func close(done: @escaping @Sendable () -> Void) {
         self.waiting.withLock { $0.isClosed = true }
         self.queue.async {
             self.waiting.withLock { $0.next = nil }
-            self.writer.withLock { try? $0.compact() }
             done()
         }
     }

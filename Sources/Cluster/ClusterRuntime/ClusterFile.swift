@@ -11,8 +11,7 @@ import TunnelWire
 /// Layout, integers big-endian: the line `gotunnel cluster state 1`, the installation id (16 bytes), the voter id (16 bytes), the
 /// server name with a u8 length prefix, the record length (u32), the record, and a SHA-256 of everything before it.
 ///
-/// Format 2 appends the replicated records to the record. It is written only once there are any, so that version 0.1.0 can read
-/// the file until then.
+/// Format 2 appends the replicated records to the record. It is written only once there are any.
 ///
 /// Format 3 is for many records. Its first line is followed by the file's length, the length of a snapshot (u32), the snapshot
 /// (a whole file of format 2) and a `ClusterJournal`.

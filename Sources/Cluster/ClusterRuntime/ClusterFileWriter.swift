@@ -12,7 +12,7 @@ package struct ClusterFileWriter: Sendable {
         var length: Int
     }
 
-    /// Bytes of records up to which every write is a snapshot, which version 0.2.0 can read.
+    /// Bytes of records up to which every write is a snapshot.
     package static let journalThreshold = 32 << 10
 
     private let file: ClusterFile
@@ -42,11 +42,5 @@ package struct ClusterFileWriter: Sendable {
         let entry = ClusterJournal.entry(from: journal.state.state.records ?? [:], to: state)
         try self.file.append(entry, at: journal.length)
         self.journal = Journal(state: state, snapshotLength: journal.snapshotLength, length: journal.length + entry.count)
-    }
-
-    /// Replaces a journal with a snapshot, so that version 0.2.0 can be started next.
-    package mutating func compact() throws(StateProblem) {
-        guard let journal = self.journal.take() else { return }
-        try self.file.write(journal.state, id: self.id)
     }
 }

@@ -159,7 +159,7 @@ final class ClusterRuntime {
     func handle(_ event: ClusterEvent) {
         guard !self.isStopped else { return }
         switch event {
-        case .linked(let peer): self.reports.link(peer.name, supportsReports: self.links.supportsReports(peer.name))
+        case .linked(let peer): self.reports.link(peer.name)
         case .unlinked(let name, _): self.reports.unlink(name)
         case .received(.duty(.report(let report)), let name): self.reports.receive(report, from: name)
         default: break
@@ -215,7 +215,6 @@ final class ClusterRuntime {
         case .send(let message, let name): self.send(message, to: name)
         case .store(let state, let ticket):
             self.disk?.write(state, ticket: ticket)
-            self.links.requiresRecords = state.state.records != nil
             if self.links.follow(state.state) { self.onUpdate(.timelineChanged) }
         case .etcd(let goal):
             self.etcdGoal = goal
@@ -250,11 +249,7 @@ final class ClusterRuntime {
     }
 
     private func send(_ message: ClusterMessage, to name: ServerName) {
-        var message = message
         var buffer = ByteBuffer()
-        if case .registry(.delta(let delta)) = message {
-            message = .registry(.delta(delta.prepared(forPeerKnowingRoutes: self.links.supportsRouting(name))))
-        }
         message.write(into: &buffer)
         switch message.channel {
         case .control: self.links.send(buffer, to: name)
@@ -266,9 +261,7 @@ final class ClusterRuntime {
     private func received(_ message: ByteBuffer, from name: ServerName) {
         var message = message
         do throws(WireError) {
-            var decoded = try ClusterMessage(reading: &message)
-            if case .registry(.delta(let delta)) = decoded { decoded = .registry(.delta(delta.complete(from: name))) }
-            self.handle(.received(decoded, from: name))
+            self.handle(.received(try ClusterMessage(reading: &message), from: name))
         } catch {
             self.logger.warning("peer broke the protocol", metadata: ["peer": "\(name)", "reason": "\(error)"])
         }

@@ -34,14 +34,10 @@ final class ControlLinks: ControlLinkReceiver, PeerLinkOwner {
     var onOtherTimeline: (PeerAddress) -> Void = { _ in }
     /// `hasUndialledPeers` has become false.
     var onFirstDials: () -> Void = {}
-    /// The state has records, so peers of version 0.1.0 are refused. One that is linked disconnects at the first record.
-    var requiresRecords = false
     private var dials = ControlDials()
     private var active: [ServerName: [ActiveLink]] = [:]
     /// The worst ending among a peer's links, kept until its last link has ended.
     private var endings: [ServerName: LinkEnding] = [:]
-    /// The peers whose last HELLO had the routing capability. Kept when a link ends: their data sessions may go on.
-    private var routingPeers: Set<ServerName> = []
     /// The configured addresses whose first dial has not ended; nil until they are configured.
     private var undialled: Set<PeerAddress>?
     private var rng = SystemRandomNumberGenerator()
@@ -132,12 +128,9 @@ final class ControlLinks: ControlLinkReceiver, PeerLinkOwner {
         return has ? Close(.superseded, "a control link already exists") : self.objection(to: peer)
     }
 
-    /// Rejects a server that cannot store the state, or whose name is already linked with another state directory. A server that
-    /// lost its disk is accepted as soon as the links of its previous process are gone.
+    /// Rejects a server whose name is already linked with another state directory. A server that lost its disk is accepted
+    /// as soon as the links of its previous process are gone.
     private func objection(to peer: Hello) -> Close? {
-        if self.requiresRecords, !peer.supportsEnrolment {
-            return Close(.forbidden, "this cluster uses enrolment, which \(peer.name) does not support: upgrade it")
-        }
         let isTaken = self.active[peer.name]?.contains { $0.link.peer.installation != peer.installation } ?? false
         return isTaken ? Close(.forbidden, "two servers are called \(peer.name): give each a unique name") : nil
     }
@@ -251,7 +244,6 @@ final class ControlLinks: ControlLinkReceiver, PeerLinkOwner {
             new.link.close(Self.outdated)
             return
         }
-        if peer.supportsRouting { self.routingPeers.insert(peer.name) } else { self.routingPeers.remove(peer.name) }
         // Links to an earlier process of this server are stale.
         for old in self.active[peer.name] ?? [] where old.link.peer.instance != peer.instance {
             self.endings[peer.name] = .broken
@@ -263,10 +255,7 @@ final class ControlLinks: ControlLinkReceiver, PeerLinkOwner {
         self.endings[peer.name] = nil
         if isFirst {
             self.logger.info("peer is linked", metadata: ["peer": "\(peer.name)", "address": "\(new.link.remoteAddress)"])
-            self.onEvent?(
-                .linked(
-                    PeerIdentity(
-                        name: peer.name, id: peer.installation, instance: peer.instance, storesRecords: peer.supportsEnrolment)))
+            self.onEvent?(.linked(PeerIdentity(name: peer.name, id: peer.installation, instance: peer.instance)))
         }
         new.link.start(self)
     }
@@ -329,10 +318,6 @@ final class ControlLinks: ControlLinkReceiver, PeerLinkOwner {
         for link in links where !link.isLate && link.send(message) { return }
         for link in links where link.isLate && link.send(message) { return }
     }
-
-    func supportsRouting(_ name: ServerName) -> Bool { self.routingPeers.contains(name) }
-
-    func supportsReports(_ name: ServerName) -> Bool { self.active[name]?.last?.link.peer.supportsReports ?? false }
 
     /// Smoothed; nil while there is no link or no measurement.
     func roundTrip(_ name: ServerName) -> Duration? { self.active[name]?.compactMap(\.link.roundTrip).min() }

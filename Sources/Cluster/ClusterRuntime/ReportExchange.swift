@@ -5,34 +5,33 @@ import TunnelWire
 package struct ReportExchange: Sendable {
     package var own = ServerReport()
     package private(set) var received: [ServerName: ServerReport] = [:]
-    /// The linked peers, and whether they exchange reports.
-    package private(set) var linked: [ServerName: Bool] = [:]
+    package private(set) var linked: Set<ServerName> = []
     private var sent: [ServerName: ServerReport] = [:]
     /// Kept when the peer's link ends: the settings still exist.
     private var hasPeerWithSettings = false
 
     package init() {}
 
-    package mutating func link(_ name: ServerName, supportsReports: Bool) {
+    package mutating func link(_ name: ServerName) {
         self.unlink(name)
-        self.linked[name] = supportsReports
+        self.linked.insert(name)
     }
 
     package mutating func unlink(_ name: ServerName) {
-        self.linked[name] = nil
+        self.linked.remove(name)
         self.received[name] = nil
         self.sent[name] = nil
     }
 
     package mutating func receive(_ report: ServerReport, from name: ServerName) {
-        guard self.linked[name] != nil else { return }
+        guard self.linked.contains(name) else { return }
         self.received[name] = report
         self.hasPeerWithSettings = self.hasPeerWithSettings || report.hasSettings
     }
 
     /// The peers to send `own` to now.
     package mutating func takeRecipients() -> [ServerName] {
-        let names = self.linked.filter { $0.value && self.sent[$0.key] != self.own }.keys.sorted()
+        let names = self.linked.filter { self.sent[$0] != self.own }.sorted()
         for name in names { self.sent[name] = self.own }
         return names
     }
@@ -42,7 +41,7 @@ package struct ReportExchange: Sendable {
 
     /// Whether a peer has cluster settings, or has yet to say so.
     package var mayHaveSettings: Bool {
-        self.hasPeerWithSettings || self.linked.contains { $0.value && self.received[$0.key] == nil }
+        self.hasPeerWithSettings || self.linked.contains { self.received[$0] == nil }
     }
 
     package var policyDifferences: [ServerName] { self.received.filter { $0.value.policy != self.own.policy }.keys.sorted() }

@@ -79,14 +79,8 @@ package struct EnrolmentClient: Sendable {
         name: String, credential: Token, addresses: [PeerAddress]
     ) async throws(EnrolmentError) -> Bool {
         let key = AuthenticationKey(credential, for: .clientToken)
-        let reply: Reply
-        do {
-            reply = try await Self.attempt(LinkRequest(joiningWith: key), over: self.link(name: name, key: key), to: addresses)
-        } catch {
-            // A server before 0.4.0 refuses the request, but knows the new token only once the old one has ended.
-            guard error.kind == .refused else { throw error }
-            return false
-        }
+        let reply: Reply = try await Self.attempt(
+            LinkRequest(joiningWith: key), over: self.link(name: name, key: key), to: addresses)
         guard case .answer(let answer) = reply else {
             throw EnrolmentError(.refused, "the servers do not accept the new token of \(name): join with a new invitation")
         }
@@ -101,7 +95,7 @@ package struct EnrolmentClient: Sendable {
         }
     }
 
-    /// The processes that are linked under this worker's name. Servers before 0.3.0 do not answer.
+    /// The processes that are linked under this worker's name.
     package func sessions(
         name: String, credential: Token, addresses: [PeerAddress]
     ) async throws(EnrolmentError) -> [WorkerSession] {
@@ -112,7 +106,7 @@ package struct EnrolmentClient: Sendable {
         return (try? JSONDecoder().decode([WorkerSession].self, from: Data(body.readableBytesView))) ?? []
     }
 
-    /// Has a server connect to this worker through the node network. Servers before 0.7.0 do not answer.
+    /// Has a server connect to this worker through the node network.
     /// - Parameter tag: the connection's initial sequence number, by which the worker can trace it.
     package func callBack(
         name: String, credential: Token, addresses: [PeerAddress], tag: UInt32
@@ -221,7 +215,7 @@ extension LinkRequest {
         var body: ByteBuffer = self.body
         guard (try? body.readKey()) != nil, (try? body.readWireText("token id")) != nil,
             let (nodeIP, flags) = body.readMultipleIntegers(as: (UInt32, UInt8).self)
-        else { return Applicant(readsPlace: false) }
+        else { return Applicant() }
         var applicant = Applicant(nodeIP: nodeIP == 0 ? nil : IPAddress(ipv4: nodeIP), waits: flags & 1 != 0)
         guard flags & 2 != 0, let count = body.readInteger(as: UInt8.self) else { return applicant }
         applicant.addresses = (0..<count).compactMap { _ in

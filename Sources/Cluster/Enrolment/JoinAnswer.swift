@@ -21,7 +21,7 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
         package var allowedPorts: [String]?
         /// The target of its service `apiserver`, if that is checked by TCP alone.
         package var apiserverTarget: String?
-        /// The policy in the answering server's own file, as YAML; nil from version 0.2.0.
+        /// The policy in the answering server's own file, as YAML.
         package var policy: String?
 
         package init(clusterSecret: String, peers: [String], kubeconfig: String?, settingsToCopy: [String]) {
@@ -60,7 +60,7 @@ package struct JoinAnswer: Codable, Equatable, Sendable {
     /// The server URL of cluster-info: what `kubeadm join` dials. Nil while it is unknown.
     package var apiserver: String?
     package var controller: Controller?
-    /// Of the worker as it is enrolled now; nil from versions before 0.5.0, which enrol it as its invitation says.
+    /// Of the worker as it is enrolled now; nil for a controller.
     package var place: Place?
 
     package init(server: String, addresses: [String], isKubernetes: Bool, apiserver: String?, controller: Controller?) {

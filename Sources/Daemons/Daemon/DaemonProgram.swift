@@ -16,12 +16,14 @@ import UnixSignals
 package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     package typealias Load = @Sendable (_ path: String, ConfigEnvironment) throws(SettingsError) -> LoadedSettings<Settings>
     package typealias Validate = @Sendable (LoadedSettings<Settings>, ConfigEnvironment, Check) throws -> Void
+    package typealias MayFollow = @Sendable (Settings) async throws -> Void
     package typealias Make =
         @Sendable (LoadedSettings<Settings>, ConfigEnvironment, InheritedState, Logger) async throws -> any DaemonService
 
     private let name: String
     private let load: Load
     private let validate: Validate
+    private let mayFollow: MayFollow
     private let make: Make
     private let handoffKinds: Set<HandoffKind>
 
@@ -29,11 +31,14 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
     ///   - name: the program's name, for the log.
     ///   - handoffKinds: the handoff records that it understands, besides the common ones.
     ///   - validate: throws what would make `make` fail, as far as that can be known without starting.
+    ///   - mayFollow: before a live upgrade, throws if other machines would suffer from it.
     package init(
-        name: String, handoffKinds: Set<HandoffKind>, load: @escaping Load, validate: @escaping Validate, make: @escaping Make
+        name: String, handoffKinds: Set<HandoffKind>, load: @escaping Load, validate: @escaping Validate,
+        mayFollow: @escaping MayFollow = { _ in }, make: @escaping Make
     ) {
         self.name = name
         self.validate = validate
+        self.mayFollow = mayFollow
         self.handoffKinds = handoffKinds
         self.load = load
         self.make = make
@@ -76,10 +81,8 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
                 try self.validate(loaded, configEnvironment, check)
                 if check == .start {
                     try Self.expectName(environment[NextProgram.nameVariable], loaded.settings)
-                    // Version 0.1.0 does not report which ports it holds.
-                    if let running = environment[ListenCheck.variable] {
-                        try ListenCheck.checkPorts(loaded.settings.listeners, running: running)
-                    }
+                    try ListenCheck.checkPorts(loaded.settings.listeners, running: environment[ListenCheck.variable] ?? "")
+                    try await self.mayFollow(loaded.settings)
                 } else {
                     try ListenCheck.checkAddresses(loaded.settings.listeners)
                 }

@@ -13,7 +13,7 @@ package struct HandshakeLog: HandshakeObserver {
     package func handshakeFailed(_ error: HandshakeError, address: String) {
         let host = address.lastIndex(of: ":").map { String(address[..<$0]) } ?? address
         guard let suppressed = self.limiter.admit(kind: error.failure.rawValue, source: host) else { return }
-        let isRefused = [.authentication, .forbidden].contains(error.failure)
+        let isRefused = [.authentication, .forbidden, .version].contains(error.failure)
         let event: Logger.Metadata = isRefused ? .event(.clientRefused) : [:]
         // `unwanted` is routine: a client has reached the same server through a second address.
         self.logger.log(

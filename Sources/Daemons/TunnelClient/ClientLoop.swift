@@ -172,11 +172,6 @@ package final class ClientLoop: ServerLinksDelegate {
 
     func sessionBegan(_ session: SessionDriver) { session.send(.register(self.exposures.registration())) }
 
-    /// The server may have been upgraded meanwhile, and has not kept what it could not read.
-    func sessionResumed(_ session: SessionDriver) {
-        if self.exposures.hasListenerOptions { session.send(.register(self.exposures.registration())) }
-    }
-
     func sessionEnded(server: String) { self.exposures.forget(server: server) }
 
     func registered(_ registered: Registered, by server: String, isBackup: Bool) {
@@ -185,7 +180,7 @@ package final class ClientLoop: ServerLinksDelegate {
 
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open) {
         do throws(Refusal) {
-            let target = try self.target(of: open, on: session)
+            let target = try self.target(of: open)
             guard session.mayDial else { throw Refusal(.busy, "too many pending connections to targets") }
             session.dial(target, timeout: self.dialTimeout, for: id) { result in
                 switch result {
@@ -198,11 +193,9 @@ package final class ClientLoop: ServerLinksDelegate {
         }
     }
 
-    private func target(of open: Open, on session: SessionDriver) throws(Refusal) -> DialTarget {
+    private func target(of open: Open) throws(Refusal) -> DialTarget {
         guard case .address(let host, let port) = open.destination else {
-            return try self.exposures.target(of: open, client: self.name) {
-                self.links.connections.first { $0.session === session }?.peer?.name
-            }
+            return try self.exposures.target(of: open, client: self.name)
         }
         if open.isPod {
             let (target, source) = try self.destinations.podTarget(of: open)
@@ -217,7 +210,7 @@ package final class ClientLoop: ServerLinksDelegate {
 
     func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort]) {
         if let cluster { self.destinations.podCIDRs = cluster.podCIDRs }
-        self.interception?.update(announced: cluster?.apiserver, pinned: self.links.pinnedApiservers, links: links)
+        self.interception?.update(announced: cluster?.apiserver, pinned: self.links.packets?.pinnedApiservers ?? [], links: links)
     }
 
     private func refuse(_ id: StreamID, _ refusal: Refusal, _ open: Open, _ session: SessionDriver) {

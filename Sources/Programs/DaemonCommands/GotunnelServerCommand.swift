@@ -46,6 +46,8 @@ package struct GotunnelServerCommand: AsyncParsableCommand {
         } validate: { loaded, configEnvironment, check in
             let validate = check == .start ? StartupCheck.start : StartupCheck.files
             try validate(loaded.settings, configEnvironment)
+        } mayFollow: { settings in
+            try await OutdatedMachines.expectNone(askingAt: settings.admin.socket)
         } make: { loaded, configEnvironment, inheritedState, logger in
             try await GotunnelServer.make(
                 loaded, configEnvironment: configEnvironment, inheritedState: inheritedState, logger: logger)

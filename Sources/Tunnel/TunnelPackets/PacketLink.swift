@@ -6,8 +6,6 @@ import TunnelWire
 /// A session that carries packets.
 package protocol PacketLink: AnyObject {
     var isEnded: Bool { get }
-    /// False if the other end runs a version before 0.5.0.
-    var takesIPv6: Bool { get }
     /// Whether the other end is in a live upgrade, and so about to return.
     var isPeerRestarting: Bool { get }
     func path(for packet: Packet, isDirect: Bool, now: Instant) -> PacketPath
@@ -48,7 +46,7 @@ struct LinkChoice {
     var link: (any PacketLink)? { self.best?.link }
 
     mutating func offer(_ link: (any PacketLink)?, isDirect: Bool) {
-        guard let link, !link.isEnded, !self.packet.isIPv6 || link.takesIPv6 else { return }
+        guard let link, !link.isEnded else { return }
         let path: PacketPath = link.path(for: self.packet, isDirect: isDirect, now: self.now)
         if let best, best.path <= path { return }
         self.best = (link: link, path: path)

@@ -8,11 +8,6 @@ struct AckSchedule: Sendable {
     private var lastSent: UInt64 = 0
     private var since: Instant?
     private var isForced = false
-    private var quickUntil = Instant.distantPast
-
-    /// For `quickSpan` after a QUICK_ACK, acknowledge every `quickBytes`. Only 0.1.0 sends it, and holds bulk back until the ACK.
-    static let quickSpan = Duration.milliseconds(100)
-    static let quickBytes: UInt64 = 16_384
 
     init(bytes: UInt64, delay: Duration) {
         self.bytes = bytes
@@ -24,15 +19,11 @@ struct AckSchedule: Sendable {
         if received > self.lastSent, self.since == nil { self.since = now }
     }
 
-    /// The peer has sent QUICK_ACK.
-    mutating func quicken(now: Instant) { self.quickUntil = now + Self.quickSpan }
-
     /// Whether an ACK of `received` should go out now.
     func isDue(_ received: UInt64, now: Instant) -> Bool {
         if self.isForced { return true }
         guard let since = self.since else { return false }
-        let enough = now < self.quickUntil ? min(self.bytes, Self.quickBytes) : self.bytes
-        return received - self.lastSent >= enough || now >= since + self.delay
+        return received - self.lastSent >= self.bytes || now >= since + self.delay
     }
 
     /// When an ACK becomes due if nothing more arrives; also nil while a due ACK waits for the link to become writable.

@@ -70,8 +70,6 @@ extension Session {
             if self.side == .acceptor || self.configuration.takesSlowerHeartbeat {
                 self.heartbeat.adopt(try HeartbeatTiming(reading: &payload))
             }
-        case .quickAck:
-            self.acks.quicken(now: now)
         case .close:
             return .closed(try Close(reading: &payload))
         case .hello, .proof, .welcome:

@@ -72,7 +72,6 @@ package struct Session: Sendable {
     /// By how many bytes datagrams are ahead of DATA.
     var datagramLead = 0
     var datagramCounts = DatagramCounts()
-    var isPeerCarryingFlows = true
     var packets = PacketState()
     /// Bytes of datagrams and packets, those on the lane included.
     package internal(set) var unsequencedBytes: (sent: UInt64, received: UInt64) = (0, 0)

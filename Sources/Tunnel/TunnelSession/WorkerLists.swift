@@ -4,7 +4,6 @@ import TunnelWire
 ///
 /// The first on each link is whole, because the other end may be a new process that knows no previous one.
 package struct WorkerLists: Sendable {
-    private var sendsChanges: Bool = false
     private var sentPaths: PathReport?
     private var sentIntroductions: Introductions?
     private var receivedPaths: PathReport?
@@ -12,15 +11,13 @@ package struct WorkerLists: Sendable {
 
     package init() {}
 
-    package mutating func linkAttached(peerCapabilities: UInt64) {
-        self.sendsChanges = peerCapabilities & HelloCapability.listChanges != 0
+    package mutating func linkAttached() {
         self.sentPaths = nil
         self.sentIntroductions = nil
     }
 
     /// Returns what to send for the message.
     package mutating func shorten(_ message: ControlMessage) -> ControlMessage {
-        guard self.sendsChanges else { return message }
         let changes: ControlMessage? =
             switch message {
             case .paths(let list): Self.changes(to: list, from: &self.sentPaths).map(ControlMessage.pathChanges)

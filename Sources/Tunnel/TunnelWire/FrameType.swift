@@ -48,7 +48,6 @@ package enum FrameType: UInt8, Sendable {
     case ping = 0x42
     case pong = 0x43
     case close = 0x44
-    case quickAck = 0xC0
     case heartbeat = 0xE8
 
     // A control link between servers (unsequenced, stream 0)
@@ -81,7 +80,7 @@ package enum FrameType: UInt8, Sendable {
             .request, .response, .nodeNetwork, .paths, .introductions, .pathChanges, .introductionChanges, .report, .inquiry,
             .answer, .packet:
             (.session, Limits.framePayload)
-        case .ack, .ping, .pong, .quickAck, .heartbeat, .flowMove: (.session, Limits.unsequenced)
+        case .ack, .ping, .pong, .heartbeat, .flowMove: (.session, Limits.unsequenced)
         case .close: (.handshake, Limits.unsequenced)
         case .hello: (.handshake, Limits.hello)
         case .proof, .welcome: (.handshake, Limits.handshakeReply)

@@ -82,42 +82,23 @@ package struct ResumeRequest: Equatable, Sendable {
 package enum HelloCapability {
     /// Set by a dialling server to request a control link, which carries no session.
     package static let controlLink: UInt64 = 1
-    /// The sender understands ROUTES, NODE, DEAD and ELSEWHERE, streams to addresses, and the registry's records of routes.
-    package static let routing: UInt64 = 2
-    /// The sender serves request links and stores the cluster's records.
-    package static let enrolment: UInt64 = 4
     /// Set by a dialer to ask for a request link, which carries one REQUEST and no session.
     package static let requestLink: UInt64 = 8
-    /// The sender understands flows: OPEN's option for them, and DATAGRAM.
-    package static let datagrams: UInt64 = 16
-    /// The sender reads a ``LinkHint``, forwards links to its peers and accepts theirs.
-    package static let forwarding: UInt64 = 64
     /// Set by an acceptor: another server forwards this link.
     package static let forwarded: UInt64 = 128
-    /// The sender exchanges server reports, applies cluster settings and can rotate the cluster secret.
-    package static let reports: UInt64 = 256
-    /// The sender takes packets with ``OverlaySegments``, and splits them itself if it has to.
-    package static let overlaySegments: UInt64 = 512
-    /// The sender can be an ordinary Node.
-    package static let ordinaryNodes: UInt64 = 1_024
-    /// The sender accepts a lane, and understands FLOW_MOVE.
-    package static let lanes: UInt64 = 2_048
     /// Set by a dialer: the link is the lane of the session that the HELLO names, and does not resume it.
     package static let laneLink: UInt64 = 4_096
-    /// The sender takes IPv6 packets, and ``OverlaySegments`` of either family inside either.
-    package static let ipv6: UInt64 = 8_192
-    /// The sender keeps several direct links with one worker, and understands ``PairSignal``.
-    package static let pairSignals: UInt64 = 16_384
-    /// The sender understands USAGE and REPORT.
-    package static let usage: UInt64 = 32_768
-    /// The sender names its timeline, if it has one, and answers ``LinkRequest/Kind/compareTimelines``.
-    package static let timelines: UInt64 = 65_536
-    /// The sender, a server, also takes packets on the sessions that it has dialled itself.
-    package static let packetsBothWays: UInt64 = 131_072
-    /// The sender answers INQUIRY or, as a server, ``LinkRequest/Kind/inquire``.
-    package static let inquiries: UInt64 = 262_144
-    /// The sender understands ``ListChanges``.
-    package static let listChanges: UInt64 = 524_288
+    /// The HELLO ends with the sender's timeline.
+    static let timeline: UInt64 = 65_536
+
+    /// The bits that every HELLO of that role has. Version 0.8.0 leaves a feature unused unless its bit is set, so they must be
+    /// sent (docs/development/protocol.md#13-versioning).
+    package static func required(of role: WireRole) -> UInt64 {
+        switch role {
+        case .client: 0xC_EF56
+        case .server: 0xF_EF56
+        }
+    }
 }
 
 /// The first frame in each direction. It identifies the sender, and the proofs that follow are bound to it.
@@ -135,13 +116,13 @@ package struct Hello: WirePayload, Equatable {
     package var instance: WireID
     /// The sender's cluster id in hexadecimal; empty without a cluster, or before it is bootstrapped.
     package var cluster: String
-    /// Optional features, one bit each, see ``HelloCapability``; unknown bits are ignored.
-    package var capabilities: UInt64 = 0
+    /// See ``HelloCapability``; unknown bits are ignored.
+    package var capabilities: UInt64
     /// 32 fresh random bytes.
     package var nonce: [UInt8]
     /// Which token the proof will use; empty with certificates. An acceptor sends the fingerprint of its certificate instead.
     package var tokenID: String
-    /// The sender's program version, for display.
+    /// The sender's program and version. Empty from a worker that accepts a direct link.
     package var software: String
     package var resume: ResumeRequest?
     /// The restore that a server's state descends from; nil if there was none.
@@ -157,6 +138,7 @@ package struct Hello: WirePayload, Equatable {
         self.installation = installation
         self.instance = instance
         self.cluster = cluster
+        self.capabilities = HelloCapability.required(of: role)
         self.nonce = nonce
         self.tokenID = tokenID
         self.software = software
@@ -182,7 +164,7 @@ package struct Hello: WirePayload, Equatable {
             resume.session.write(into: &buffer)
             buffer.writeInteger(resume.received)
         }
-        guard self.supportsTimelines else { return }
+        guard self.hasTimelineField else { return }
         buffer.writeInteger(UInt8(self.timeline == nil ? 0 : 1))
         self.timeline?.write(into: &buffer)
     }
@@ -213,7 +195,7 @@ package struct Hello: WirePayload, Equatable {
                 server: try WireID(reading: &buffer), session: try WireID(reading: &buffer),
                 received: try buffer.readWire(UInt64.self, "received count"))
         }
-        if self.supportsTimelines, try buffer.readWire(UInt8.self, "timeline flag") != 0 {
+        if self.hasTimelineField, try buffer.readWire(UInt8.self, "timeline flag") != 0 {
             self.timeline = try WireID(reading: &buffer)
         }
     }
@@ -225,20 +207,12 @@ package struct Hello: WirePayload, Equatable {
 
     package var isLane: Bool { self.capabilities & HelloCapability.laneLink != 0 }
 
-    package var supportsForwarding: Bool { self.capabilities & HelloCapability.forwarding != 0 }
-
     /// Whether the sender is a server that has peers to forward a link to.
-    package var forwardsLinks: Bool { self.supportsForwarding && !self.cluster.isEmpty }
+    package var forwardsLinks: Bool { !self.cluster.isEmpty }
 
     package var isForwarded: Bool { self.capabilities & HelloCapability.forwarded != 0 }
 
-    package var supportsEnrolment: Bool { self.capabilities & HelloCapability.enrolment != 0 }
-
-    package var supportsTimelines: Bool { self.capabilities & HelloCapability.timelines != 0 }
-
-    package var supportsRouting: Bool { self.capabilities & HelloCapability.routing != 0 }
-
-    package var supportsReports: Bool { self.capabilities & HelloCapability.reports != 0 }
+    private var hasTimelineField: Bool { self.capabilities & HelloCapability.timeline != 0 }
 
     /// The highest version that both ends support; nil if their ranges do not overlap.
     package func commonVersion(with other: Hello) -> UInt16? {

@@ -68,8 +68,6 @@ package enum LinkFrames {
     package static func ping(_ mark: UInt64) -> ByteBuffer { self.word(.ping, mark) }
     /// PONG: the mark of the PING it answers.
     package static func pong(_ mark: UInt64) -> ByteBuffer { self.word(.pong, mark) }
-    /// QUICK_ACK: the sender waits for acknowledgements, and asks that they come sooner for a while.
-    package static let quickAck = ByteBuffer(integer: FrameHeader(stream: 0, type: .quickAck, length: 0).packed)
 
     private static func word(_ type: FrameType, _ value: UInt64) -> ByteBuffer {
         var buffer = ByteBuffer()

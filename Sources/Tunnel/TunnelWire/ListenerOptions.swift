@@ -1,6 +1,6 @@
 import NIOCore
 
-/// How servers listen for an exposure. Version 0.1.0 knows only the default: TCP, at the server's own `exposures.bind`.
+/// How servers listen for an exposure. The default is TCP, at the server's own `exposures.bind`.
 package struct ListenerOptions: Hashable, Sendable {
     package var isUDP: Bool
     /// The text of a `PortBinding`: the address to listen on, and the sources to admit.

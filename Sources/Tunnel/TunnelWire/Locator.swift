@@ -61,7 +61,7 @@ package struct Locator: Sendable, Hashable {
         self.dialledPort = try buffer.readWire(UInt16.self, "dialled port")
     }
 
-    /// Whether it has fields that are new in version 0.5.0. They go to the end of the payload, which older versions do not read.
+    /// Whether it has fields that go to the end of the payload.
     var hasExtension: Bool { !self.ipv6.isEmpty }
 
     /// Writes its length first, so that it can grow.

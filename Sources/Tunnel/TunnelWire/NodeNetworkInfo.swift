@@ -25,7 +25,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         }
     }
 
-    /// What servers add since version 0.4.0.
+    /// What a server adds once it has an address for the worker.
     package struct Details: Sendable, Equatable {
         /// `allow_ports` of the cluster settings.
         package let clusterPorts: [ClosedRange<UInt16>]
@@ -35,7 +35,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let podRanges: [Range]
         /// Whether the pods have IPv6 addresses too.
         package let isDualStack: Bool
-        /// `pod_ports` of the cluster settings. This and the rest are new in version 0.5.0.
+        /// `pod_ports` of the cluster settings.
         package let opensPodPorts: Bool
         /// Where the host-network pods of the server's machine listen.
         package let podPorts: [ClosedRange<UInt16>]
@@ -43,9 +43,9 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let usedRanges: [Range]
         /// The IPv6 InternalIPs of `nonWorkers`.
         package let ipv6InternalIPs: [NodeAddress: IPv6Address]
-        /// The server's machine forwards to these. They need version 0.6.0.
+        /// The server's machine forwards to these.
         package let lanHosts: [ForwardedRange]
-        /// The server's machine has no private route to some of those. This and the rest are new in version 0.7.0.
+        /// The server's machine has no private route to some of those.
         package let missesLANHosts: Bool
         /// By another address that its overlay announces, the address by which the tunnel knows a Node.
         package let announced: [NodeAddress: NodeAddress]

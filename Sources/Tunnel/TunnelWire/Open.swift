@@ -62,11 +62,11 @@ package struct Open: WirePayload, Equatable {
     /// The address that it connected to, for the PROXY header.
     package var dialled: String?
     /// For a relayed stream to an address: the client that the first server routed it to, since two clients may claim the same
-    /// address. For a relayed stream to a service: the client that asked for it, which versions before 0.3.0 do not send.
+    /// address. For a relayed stream to a service: the client that asked for it.
     package var client: String?
     /// For a relayed stream to a service: how `client` has proved its name.
     package var credential: ClientCredential?
-    /// `udp` asks for a flow of datagrams. Only for an end with ``HelloCapability/datagrams``; others would dial TCP.
+    /// `udp` asks for a flow of datagrams.
     package var transport = TransportProtocol.tcp
     /// Of the pod network. `source` is then the address that the target is to see.
     package var isPod = false
@@ -82,23 +82,28 @@ package struct Open: WirePayload, Equatable {
         self.client = client
     }
 
+    /// The fixed fields, then for some streams the client's name, then the options. A relayed stream to `10.0.0.7:10250` through
+    /// the client `w1` is `[address, flags, source] ["w1"] [options]`; one to a service has its client among the options.
     package func write(into buffer: inout ByteBuffer) {
         self.writeWithoutClient(into: &buffer)
-        let options = self.encodedOptions
-        if self.namesClient, self.client != nil || options.readableBytes > 0 { buffer.writeWireName(self.client ?? "") }
+        let options: ByteBuffer = self.encodedOptions
+        // Before options, an empty name holds the place.
+        let isNameNeeded: Bool = self.client != nil || options.readableBytes > 0
+        if self.hasClientField, isNameNeeded { buffer.writeWireName(self.client ?? "") }
         buffer.writeImmutableBuffer(options)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
         try self.init(readingWithoutClient: &buffer)
-        if self.namesClient { self.client = try? buffer.readWireName("client") }
+        // The name may be empty or missing.
+        if self.hasClientField { self.client = try? buffer.readWireName("client") }
         try self.readOptions(from: &buffer)
     }
 
     /// The encoding in a handoff, where other fields follow.
     package func writeWithoutClient(into buffer: inout ByteBuffer) {
         self.destination.write(into: &buffer)
-        buffer.writeInteger(UInt8(self.isRelayed ? 1 : 0) | (self.isPod ? Self.podBit : 0))
+        buffer.writeInteger((self.isRelayed ? Self.relayedBit : 0) | (self.isPod ? Self.podBit : 0))
         buffer.writeWireText(self.source)
     }
 
@@ -106,14 +111,17 @@ package struct Open: WirePayload, Equatable {
         self.destination = try Destination(reading: &buffer)
         let flags = try buffer.readWire(UInt8.self, "relayed flag")
         self.isPod = self.destination.isAddress && flags & Self.podBit != 0
-        self.isRelayed = (self.isPod ? flags & ~Self.podBit : flags) != 0
+        // Any other bit counts as relayed, which is the safe side: such a stream is never passed on again.
+        let otherBits: UInt8 = self.isPod ? flags & ~Self.podBit : flags
+        self.isRelayed = otherBits != 0
         self.source = try buffer.readWireText("source")
     }
 
+    private static let relayedBit: UInt8 = 1
     /// Beside the relayed flag and not an option, so that a handoff keeps it.
     private static let podBit: UInt8 = 2
 
-    private var namesClient: Bool { self.isRelayed && self.destination.isAddress }
+    private var hasClientField: Bool { self.isRelayed && self.destination.isAddress }
 }
 
 /// The options at the end of an OPEN. Each is a u8 tag, a u8 length and a value.

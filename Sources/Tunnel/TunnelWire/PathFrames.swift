@@ -19,7 +19,7 @@ package struct PathReport: WirePayload, Equatable {
     /// Nil if the client's configuration forbids direct links.
     package let locator: Locator?
     package let paths: [Path]
-    /// One more worker, whose address the client does not know. Since version 0.5.0, the name or IPv4 address of any Node.
+    /// The name or IPv4 address of one more Node, which the client wants to have resolved.
     package let lookup: String?
 
     package init(locator: Locator?, paths: [Path] = [], lookup: String? = nil) {
@@ -120,7 +120,7 @@ package struct Introductions: WirePayload, Equatable {
         package let address: NodeAddress
         /// Whether the Node has a client, and so can be introduced.
         package let isWorker: Bool
-        /// Nil if none of them has been busy, and from a server before version 0.6.0.
+        /// Nil if none of them has been busy.
         package var legs: RemoteLegs?
 
         package init(lookup: String, name: String, address: NodeAddress, isWorker: Bool) {
@@ -138,7 +138,7 @@ package struct Introductions: WirePayload, Equatable {
     /// Whether the cluster allows this client direct links.
     package let isEnabled: Bool
     package let workers: [Introduction]
-    /// The cluster settings have these preferences. The fields from here on need version 0.5.0.
+    /// The cluster settings have these preferences.
     package var networks = NetworkPreferences()
     /// The port from which the server sees the client's link come; 0 if it does not say.
     package var observedPort: UInt16 = 0

@@ -28,8 +28,7 @@ package struct ExposureDeclaration: Equatable, Sendable {
 
 /// REGISTER: all that a client exposes. It replaces what the client registered before.
 ///
-/// The port of an exposure with listener options follows the list, where version 0.1.0 does not read. Such a server sees an
-/// exposure without a port, and so cannot open it as TCP or on another address.
+/// The port of an exposure with listener options follows the list, together with those options.
 package struct Register: WirePayload, Equatable {
     package static let frameType = FrameType.register
 
@@ -111,10 +110,10 @@ package struct Registered: WirePayload, Equatable {
 
     package var version: UInt64
     package var results: [ExposureResult]
-    /// Where the server listens for an exposure that names no address; nil from a version before 0.4.0.
-    package var defaultAddress: String?
+    /// Where the server listens for an exposure that names no address.
+    package var defaultAddress: String
 
-    package init(version: UInt64, results: [ExposureResult], defaultAddress: String? = nil) {
+    package init(version: UInt64, results: [ExposureResult], defaultAddress: String) {
         self.defaultAddress = defaultAddress
         self.version = version
         self.results = Self.fitting(results)
@@ -129,7 +128,7 @@ package struct Registered: WirePayload, Equatable {
             buffer.writeInteger(UInt8(result.problem == nil ? 0 : 1))
             if let problem = result.problem { buffer.writeWireText(problem) }
         }
-        if let defaultAddress { buffer.writeWireText(defaultAddress) }
+        buffer.writeWireText(self.defaultAddress)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -143,7 +142,7 @@ package struct Registered: WirePayload, Equatable {
             let problem = hasProblem ? try buffer.readWireText("problem") : nil
             self.results.append(ExposureResult(name: name, mappedPort: port == 0 ? nil : port, problem: problem))
         }
-        self.defaultAddress = try? buffer.readWireText("default address")
+        self.defaultAddress = try buffer.readWireText("default address")
     }
 
     /// As many results as one frame holds: a thousand refusals with long reasons would not fit.

@@ -41,7 +41,7 @@ package struct RouteClaims: WirePayload, Equatable {
     package private(set) var destinations: [String]
     /// Never in the registry.
     package var device: Device?
-    /// Usually empty. New in version 0.8.0.
+    /// Usually empty.
     package var sharedAddresses: [SharedAddress] = [] {
         didSet { self.sharedAddresses = Array(self.sharedAddresses.prefix(Self.sharedAddressLimit)) }
     }
@@ -112,14 +112,14 @@ package struct NodeInfo: WirePayload, Equatable {
     private static let maximumAddresses = 200
     private static let maximumPodCIDRs = 16
     private static let maximumPinned = 32
-    /// Precedes the fields of version 0.6.0. Any other bytes in that place are a later version's, and are ignored.
+    /// Precedes the distribution and the pinned addresses. Any other bytes in that place are a later version's, and are ignored.
     private static let distributionTag: UInt8 = 6
 
     /// Where programs on the node may try to reach the apiserver.
     package private(set) var apiserver: [PeerAddress]
     /// The pod CIDRs of the client's own Node.
     package private(set) var podCIDRs: [String]
-    /// The name of the cluster's distribution; empty for kubeadm, and from a version before 0.6.0.
+    /// The name of the cluster's distribution; empty for kubeadm.
     package private(set) var distribution: String
     /// The addresses in `apiserver` that must lead to their own machine, or nowhere. Empty without a distribution.
     package private(set) var pinned: [PeerAddress]

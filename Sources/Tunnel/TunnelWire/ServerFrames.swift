@@ -2,7 +2,7 @@ import NIOCore
 
 /// Where a server is reached: a host (an IP address or a DNS name) and a port.
 package struct PeerAddress: Hashable, Sendable {
-    /// For a WebSocket front, its whole `wss://` URL. Version 0.1.0 passes that on between servers, and skips it as a client.
+    /// For a WebSocket front, its whole `wss://` URL.
     package var host: String
     /// Never 0.
     package var port: UInt16
@@ -77,9 +77,9 @@ package struct Peers: WirePayload, Equatable {
     /// Increases with each change within one instance of the sender; an older version must be ignored.
     package var version: UInt64
     package var servers: [PeerServer]
-    /// The list names every server of the cluster, so any other is gone. Versions before 0.3.0 ignore it.
+    /// The list names every server of the cluster, so any other is gone.
     package var isComplete = false
-    /// The operator accepts that a worker depends on one server. Versions before 0.8.0 ignore it.
+    /// The operator accepts that a worker depends on one server.
     package var waivesRedundancy = false
 
     /// Truncates the list to what fits into the frame.

@@ -10,7 +10,7 @@ package enum Bottleneck: UInt8, Sendable, CaseIterable {
     case receiverCPU
     /// `limits.bandwidth_per_client`.
     case bandwidthLimit
-    /// The round trip has grown by more than the link's own traffic explains. Version 0.5.0 reads it as no bottleneck.
+    /// The round trip has grown by more than the link's own traffic explains.
     case congestion
 }
 

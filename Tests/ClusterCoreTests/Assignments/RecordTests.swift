@@ -53,18 +53,12 @@ import TunnelWire
         #expect(self.records(at: "A") == ["k": [1]])
     }
 
-    @Test mutating func theFirstRecordWaitsUntilEveryServerCanStoreIt() {
+    @Test mutating func theFirstRecordNeedsOnlyAQuorum() {
         self.play("> cluster ABC\n> elect A\n> crash C\n> reset A-C\n> reset B-C")
         self.write(1, at: "B", "k", from: nil, to: [1])
-        #expect(
-            self.answer(1, at: "B")
-                == .refused(
-                    "the server C is not connected, so its version is unknown: start it, or run gotunnelctl cluster remove C"))
-        self.run.world.places["C"]?.storesRecords = false
         self.play("> restart C\n> pass 500")
-        self.write(2, at: "B", "k", from: nil, to: [1])
-        #expect(self.answer(2, at: "B") == .refused("the server C runs version 0.1.0, which has no enrolment: upgrade it first"))
-        #expect(self.run.world.places["A"]?.disk?.state.records == nil)
+        #expect(self.answer(1, at: "B") == .done)
+        #expect(self.run.world.places["C"]?.disk?.state.records?["k"] == [1])
     }
 
     @Test(arguments: [nil, [:], ["a": [], "worker/w1": [1, 2]]] as [Records?])
@@ -74,8 +68,6 @@ import TunnelWire
         for message in [AssignmentsMessage.install(ballot: .zero, state), .fetched(term: 1, ballot: .zero, state)] {
             var buffer = ByteBuffer()
             message.write(into: &buffer)
-            #expect(
-                (buffer.getInteger(at: 0, as: UInt8.self) ?? 0 <= 8) == (records == nil), "version 0.1.0 knows the kinds up to 8")
             #expect(try AssignmentsMessage(reading: &buffer) == message)
         }
         let stored = StoredState(state: state)

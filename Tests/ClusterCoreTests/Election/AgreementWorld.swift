@@ -34,7 +34,6 @@ struct AgreementWorld {
         var answers: [UInt64: RequestOutcome] = [:]
         /// The records that it has reported.
         var records = Records()
-        var storesRecords = true
     }
 
     private(set) var names: [ServerName] = []
@@ -74,7 +73,7 @@ struct AgreementWorld {
         let number = UInt64(name.utf8.first ?? 0)
         return PeerIdentity(
             name: name, id: WireID(high: number, low: place.disks),
-            instance: WireID(high: number, low: UInt64(place.incarnations)), storesRecords: place.storesRecords)
+            instance: WireID(high: number, low: UInt64(place.incarnations)))
     }
 
     private func address(_ name: ServerName) -> PeerAddress { PeerAddress(host: "\(name).example", port: 17_000) }

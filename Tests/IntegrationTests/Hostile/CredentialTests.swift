@@ -41,6 +41,26 @@ extension Integration.HostileTests {
         }
     }
 
+    @Test("a client of a release that is too old", .timeLimit(.minutes(1)))
+    func outdatedClient() async throws {
+        try await HostileSite.attack { site in
+            let refusal = "intruder-1 runs 0.7.0: install 0.8.0 there first"
+            var (old, impostor) = (
+                HandmadeClient(name: "intruder-1", token: site.intruder),
+                HandmadeClient(name: TunnelPair.clientName, token: site.intruder)
+            )
+            (old.software, impostor.software) = ("gotunnel/0.7.0", "gotunnel/0.6.0")
+            #expect(await Self.answer(impostor, site.port).contains("forbidden"))
+            let answer = await Self.answer(old, site.port)
+            #expect(answer.contains("versionMismatch") && answer.contains(refusal), "\(answer)")
+            #expect(try site.failureLines("version").contains { $0.contains(refusal) })
+            try await eventually("the refusal among the nodes") {
+                try await site.pair.serverAdmin.request("/v1/nodes").body.contains(refusal)
+            }
+            #expect(try await !site.pair.serverAdmin.request("/v1/nodes").body.contains("0.6.0"))
+        }
+    }
+
     @Test("a token that is removed while it is in use", .timeLimit(.minutes(1)))
     func revokedToken() async throws {
         try await HostileSite.attack { site in

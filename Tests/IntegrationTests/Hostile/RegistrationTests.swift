@@ -76,7 +76,7 @@ extension Integration.HostileTests {
             for version in 1...50 as ClosedRange<UInt64> {
                 try await session.link.send(Register(version: version, exposures: exposures))
             }
-            var answer = Registered(version: 0, results: [])
+            var answer = Registered(version: 0, results: [], defaultAddress: "")
             while answer.version < 50 {
                 var payload = try await session.link.next(.registered, within: .seconds(60))
                 answer = try Registered(reading: &payload)

@@ -90,8 +90,8 @@ extension Integration {
             }
         }
 
-        @Test("a program without handoff support takes over after a drain")
-        func anOlderProgram() async throws {
+        @Test("a program that cannot read the handoff takes over after a drain")
+        func anotherFormat() async throws {
             try await SystemdPair.with(dropIns: [.server: ["Environment=GOTUNNEL_FAULT=other-format"]]) { pair in
                 let stream = try await pair.open(port: pair.forwardPort)
                 let pid = try await pair.property("MainPID", of: .server)

@@ -41,7 +41,7 @@ func label(_ frame: ByteBuffer) -> String {
     let names: [FrameType: String] = [
         .open: "OPEN", .accepted: "ACCEPTED", .opened: "OPENED", .refused: "REFUSED", .data: "DATA", .credit: "CREDIT",
         .fin: "FIN", .reset: "RESET", .register: "REGISTER", .goAway: "GOAWAY", .resumeWindow: "RESUME_WINDOW", .ack: "ACK",
-        .ping: "PING", .pong: "PONG", .quickAck: "QUICK_ACK", .heartbeat: "HEARTBEAT", .datagram: "DATAGRAM",
+        .ping: "PING", .pong: "PONG", .heartbeat: "HEARTBEAT", .datagram: "DATAGRAM",
         .packet: "PACKET",
     ]
     let name = header.type.flatMap { names[$0] } ?? "\(header.code)"

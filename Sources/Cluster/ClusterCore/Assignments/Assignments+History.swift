@@ -3,7 +3,7 @@ import TunnelWire
 
 /// Keeps the state's `History`.
 extension Assignments {
-    /// Returns the change that goes with these in one write; nil without records, which version 0.1.0 could not read.
+    /// Returns the change that goes with these in one write; nil while the state has no records, of which it would be one.
     ///
     /// A term's first write changes nothing, so a leader that has made no change has none to lose. That write counts only if it
     /// follows those of an earlier version, and then stands for them.

@@ -24,8 +24,6 @@ extension ClusterNode {
     }
 
     private var obstacleToMigration: String? {
-        // A server that is down need not hold up the migration, if its version is known.
-        if let obstacle = self.obstacleToRecords(upgraded: self.upgraded) { return obstacle }
         var problems = self.etcd.reports.fresh.mapValues(\.etcdProblem)
         if self.configuration.engine == .etcd { problems.updateValue(self.etcdProblem, forKey: self.configuration.name) }
         for name in [self.configuration.name] + self.linked.keys.sorted() {

@@ -27,7 +27,7 @@ extension ClusterNode {
     mutating func reportIfChanged() {
         guard let report = self.ownReport, report != self.reporting.lastSent else { return }
         self.reporting.lastSent = report
-        for name in self.linked.keys.sorted() where self.linked[name]?.storesRecords == true {
+        for name in self.linked.keys.sorted() {
             self.actions.append(.send(.engine(.report(report)), to: name))
         }
     }

@@ -13,7 +13,7 @@ package struct AssignmentState: Equatable, Sendable {
     package var grants: [UInt16: PortGrant]
     /// When each port was last freed; the one that has been free for longest is assigned first.
     package var rested: [UInt16: Ballot]
-    /// Nil until the first is written, and never again. Until then the encoding is the one that version 0.1.0 reads.
+    /// Nil until the first is written, and never again. Until then `cluster.state` has format 1.
     package var records: Records?
     /// Says which engine runs. Encoded with the records, which are never nil after the first era.
     package var era = Era.first

@@ -9,7 +9,6 @@ package enum DutyMessage: Equatable, Sendable {
     case challenge(client: String, instance: WireID)
     /// From the leader: ask this many clients to prefer another server.
     case spread(count: UInt32, to: ServerName)
-    /// Only for a peer with ``HelloCapability/reports``.
     case report(ServerReport)
 
     package func write(into buffer: inout ByteBuffer) {

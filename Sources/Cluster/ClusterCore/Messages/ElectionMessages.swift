@@ -181,7 +181,7 @@ package struct LeaderHeartbeatReply: Equatable, Sendable {
     package var round: UInt64
     /// The ballot of the sender's state, which may not be on disk yet.
     package var ballot: Ballot
-    /// The latest write of that state. Versions before 0.7.0 send none.
+    /// The latest write of that state. The election leaves it to `ClusterNode` to fill in.
     package var history: History.Mark?
 
     package init(term: UInt64, voter: Voter, round: UInt64, ballot: Ballot) {

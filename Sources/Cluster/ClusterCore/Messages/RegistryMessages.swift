@@ -227,10 +227,12 @@ package struct RegistryDelta: Equatable, Sendable {
     package var parts: [Part]
     /// The answer was truncated; the receiver should ask again.
     package var hasMore: Bool
-    /// The sender knows records of routes, so none is missing unless `omitsRoutes` says so.
-    package var knowsRoutes = false
-    /// Records of routes were left out for a receiver that was taken not to know them.
-    package var omitsRoutes = false
+
+    private static let hasMoreFlag: UInt8 = 1
+    /// Without this flag, version 0.8.0 takes only the sender's own entries.
+    private static let trustedFlag: UInt8 = 2
+    /// Entries were left out. Version 0.8.0 does that until its control link is up.
+    private static let incompleteFlag: UInt8 = 4
 
     package init(parts: [Part], hasMore: Bool = false) {
         self.parts = parts
@@ -238,7 +240,7 @@ package struct RegistryDelta: Equatable, Sendable {
     }
 
     fileprivate func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt8(self.hasMore ? 1 : 0) | UInt8(self.knowsRoutes ? 2 : 0) | UInt8(self.omitsRoutes ? 4 : 0))
+        buffer.writeInteger((self.hasMore ? Self.hasMoreFlag : 0) | Self.trustedFlag)
         let parts = self.parts.prefix(RegistryLimits.owners)
         buffer.writeInteger(UInt16(parts.count))
         for part in parts { part.write(into: &buffer) }
@@ -250,9 +252,7 @@ package struct RegistryDelta: Equatable, Sendable {
 
     fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
         let flags = try buffer.readWire(UInt8.self, "delta flags")
-        self.hasMore = flags & 1 != 0
-        self.knowsRoutes = flags & 2 != 0
-        self.omitsRoutes = flags & 4 != 0
+        self.hasMore = flags & Self.hasMoreFlag != 0
         let count = try buffer.readRegistryOwnerCount()
         self.parts = []
         for _ in 0..<count { self.parts.append(try Part(reading: &buffer)) }
@@ -263,6 +263,8 @@ package struct RegistryDelta: Equatable, Sendable {
                 self.parts[part].entries[index].record = .client(client)
             }
         }
+        // The next exchange of digests fetches them again.
+        if flags & Self.incompleteFlag != 0 { self.parts = [] }
     }
 }
 

@@ -22,7 +22,7 @@ extension ClusterNode {
     func isLosing(to state: AssignmentState) -> Bool {
         let own: Assignments = self.assignments
         guard state.records?.timeline?.id == self.records.timeline?.id else { return false }
-        // The voters' epoch also covers a cluster without records, and the writes of a version before 0.7.0.
+        // The voters' epoch also covers a cluster without records, and stored writes that are older than the history.
         return state.voters.epoch < own.settled.voters.epoch
             || !state.history.contains(own.state.history.committed(at: own.settledBallot))
     }

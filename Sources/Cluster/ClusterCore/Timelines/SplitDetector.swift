@@ -8,7 +8,7 @@ package struct Rival: Equatable, Sendable {
     package var installation: WireID
     /// Nil if it has only dialled this server, and was refused.
     package var host: String?
-    /// Nil if it has another cluster secret, or runs a version before 0.6.0. Nothing about it is authenticated then.
+    /// Nil if it has another cluster secret. Nothing about it is authenticated then.
     package var report: TimelineReport?
 
     package init(name: ServerName, installation: WireID, host: String?, report: TimelineReport? = nil) {

@@ -31,7 +31,7 @@ struct NextProgram: Sendable {
     /// Returns the handoff formats that it reads. Throws if it cannot be started or rejects the configuration.
     func preflight() async throws -> ClosedRange<UInt16> {
         let program = PrintableText.clean(self.setup.program)
-        let check = try await self.checkStart()
+        let check = try await self.run(["--config", self.setup.configuration, "--check-start"])
         guard check.code == 0 else {
             throw AdminError(
                 422,
@@ -43,13 +43,6 @@ struct NextProgram: Sendable {
         // A program without this option reads no handoff.
         guard answer.code == 0, numbers.count == 2, numbers[0] <= numbers[1] else { return 0...0 }
         return numbers[0]...numbers[1]
-    }
-
-    private func checkStart() async throws -> (code: CInt, text: String) {
-        let configuration = ["--config", self.setup.configuration]
-        let answer = try await self.run(configuration + ["--check-start"])
-        // An older program rejects the option with EX_USAGE, but can still check the file.
-        return answer.code == 64 ? try await self.run(configuration + ["--check"]) : answer
     }
 
     /// Returns only on failure, with `errno`.

@@ -43,7 +43,6 @@ final class ServerConnection {
     /// The last such report sent on this link.
     var healthyElsewhere = HealthyElsewhere([])
     /// The HELLO of the latest link has said so.
-    private(set) var supportsRouting = false
     private(set) var forwardsLinks = false
     /// How the latest link is forwarded; nil if it is direct.
     private(set) var forwarding: Forwarding?
@@ -61,6 +60,8 @@ final class ServerConnection {
     private(set) var downReason: String? = "dialling"
     /// The server's current address: `endpoint`, unless the session has followed a DNS change.
     private(set) var currentEndpoint: Endpoint
+    /// The other end of the latest link.
+    private(set) var remoteAddress: IPAddress?
     /// The server's certificate, if a CA signed it.
     private(set) var certificate: VerifiedCertificate?
     private let environment: TransportEnvironment
@@ -415,7 +416,6 @@ final class ServerConnection {
         self.peer = ServerIdentity(dialed.peer)
         self.certificate = dialed.certificate
         self.isServerRestarting = false
-        self.supportsRouting = dialed.peer.supportsRouting
         self.isSilent = false
         self.reportedDead = nil
         self.healthyElsewhere = HealthyElsewhere([])
@@ -425,7 +425,8 @@ final class ServerConnection {
         ]
         if self.forwarding != nil { metadata["forwarded"] = "true" }
         self.logger.notice(event, metadata: metadata)
-        if let address = HostPort(dialed.remoteAddress)?.address?.unmapped { self.owner?.connection(self, reached: address) }
+        self.remoteAddress = HostPort(dialed.remoteAddress)?.address?.unmapped
+        if let address = self.remoteAddress { self.owner?.connection(self, reached: address) }
     }
 
     private func after(_ wait: Duration, _ body: @escaping (ServerConnection) -> Void) {

@@ -78,7 +78,6 @@ extension ServerLinks: ServerConnectionOwner {
         self.plan.linkBack(connection.endpoint, now: self.now)
         self.recordNames(of: connection)
         self.verifyCertificate(of: connection)
-        if let session = connection.session { self.delegate?.sessionResumed(session) }
         self.sendClaims(to: connection)
         if let path = connection.path { self.opener.linked(path) }
         self.reachedIfWanted(connection)

@@ -8,11 +8,10 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
-/// What a client and servers with the routing capability tell each other.
+/// What a client and its servers tell each other about routes and Nodes.
 extension ServerLinks {
     /// On each new link, because either end may be a new process by then, and after a reload.
     func sendClaims(to connection: ServerConnection) {
-        guard connection.supportsRouting else { return }
         connection.session?.send(.routes(self.claims))
         if let report = self.direct?.report { connection.session?.send(.paths(report)) }
         if self.pods != nil { connection.session?.send(.podsQuery(connection.pods.version)) }
@@ -31,7 +30,7 @@ extension ServerLinks {
     /// Called when the node network's device may have changed.
     func reportDevice() {
         self.nodeInfoChanged()
-        for connection in self.connections where connection.supportsRouting { connection.session?.send(.routes(self.claims)) }
+        for connection in self.connections { connection.session?.send(.routes(self.claims)) }
     }
 
     func apply(_ update: PodsUpdate, from connection: ServerConnection) {
@@ -59,7 +58,7 @@ extension ServerLinks {
         let unhealthy = connection.announced?.services.filter { !$0.isHealthy }.map(\.name) ?? []
         let message = HealthyElsewhere(
             unhealthy.filter { name in self.table.values.contains { $0.isUp && !$0.isSilent && $0.services?[name] == true } })
-        guard connection.supportsRouting, message != connection.healthyElsewhere else { return }
+        guard message != connection.healthyElsewhere else { return }
         connection.healthyElsewhere = message
         connection.session?.send(.elsewhere(message))
     }
@@ -78,19 +77,12 @@ extension ServerLinks {
     var distribution: String? { self.connections.compactMap(\.nodeInfo?.distribution).first { !$0.isEmpty } }
 
     func isPinned(_ address: SocketAddress?) -> Bool {
-        guard !self.pinnedApiservers.isEmpty, let address, let dialled = HostPort(address.shortText) else { return false }
-        return self.pinnedApiservers.contains(dialled)
+        guard let pinned = self.packets?.pinnedApiservers, !pinned.isEmpty else { return false }
+        return address.flatMap { HostPort($0.shortText) }.map(pinned.contains) ?? false
     }
 
-    /// An address that the device cannot carry stays intercepted, or the machine might lose its only apiserver.
     private func pin(_ addresses: [HostPort]) {
-        guard let device = self.packets?.device else { return }
-        let carried: [HostPort] = addresses.filter { candidate in
-            guard let address = candidate.address else { return false }
-            return device.mayCarry(to: address)
-        }
-        guard Set(carried) != self.pinnedApiservers else { return }
-        self.pinnedApiservers = Set(carried)
+        guard let packets = self.packets, packets.pin(apiservers: addresses) else { return }
         // An earlier connection may have reached another controller, and an agent would keep it for good.
         for connection in self.connections {
             connection.session?.withdrawStreams(to: .service(ServiceSettings.apiserverName), dialledAt: self.isPinned)

@@ -14,7 +14,6 @@ import TunnelWire
 protocol ServerLinksDelegate: AnyObject {
     /// A new session. Anything sent now reaches the server first.
     func sessionBegan(_ session: SessionDriver)
-    func sessionResumed(_ session: SessionDriver)
     func sessionEnded(server: String)
     func registered(_ registered: Registered, by server: String, isBackup: Bool)
     func session(_ session: SessionDriver, asks id: StreamID, for open: Open)
@@ -83,15 +82,6 @@ final class ServerLinks {
     let drainLog = OncePer(interval: .seconds(1))
     let backupLog = OncePer(interval: .seconds(1))
     let moveLog = OncePer(interval: .seconds(10))
-    /// The apiserver's addresses that are left to the node network. Without any server, the last ones stay.
-    var pinnedApiservers: Set<HostPort> = []
-    /// The addresses of the names that a dial resolves by itself, for the node network.
-    var dialledNames: [HostPort: [HostPort]] = [:]
-    /// The servers' addresses on this process's links, the latest first.
-    var linkEnds: [IPAddress] = []
-    /// The same from the previous process of a dialled worker. Without them, a near controller would count as unreachable until it
-    /// dials, and the pods' connections to it would hang.
-    var earlierCallers: Set<IPAddress> = []
 
     init(
         settings: ClientSettings, dialer: LinkDialer, file: LearnedServersWriter?, namesFile: LinkedNamesFile?,

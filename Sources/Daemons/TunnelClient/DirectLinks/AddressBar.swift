@@ -11,7 +11,7 @@ enum AddressBar: Equatable, CustomStringConvertible {
     /// The other worker has closed a link with CLOSE(forbidden) and this reason.
     case refused(String)
 
-    /// Version 0.5.0 recognises a loop by this text, so it is part of the protocol and must never change.
+    /// The other worker recognises a loop by this text, so it is part of the protocol and must never change.
     private static let loopOnWire = "it leads through gotunnel0, as inside a VPN that runs over the node network"
 
     /// Returns nil for a CLOSE that bars nothing.

@@ -28,7 +28,7 @@ extension DirectLinks: HolePuncher.Delegate {
     /// For a pair with a link and traffic: the addresses that have no link, so that there is something to compare, and those
     /// that have only a punched one, because their dial may have failed for a passing reason.
     func dialAlternatives(to address: NodeAddress) {
-        guard let links = self.links[address], links.usable.contains(where: \.takesSignals), let pair = self.table.pairs[address],
+        guard let links = self.links[address], !links.usable.isEmpty, let pair = self.table.pairs[address],
             let key = pair.key, let locator = pair.introduction?.locator
         else { return }
         let unlinked: () -> [DialScope.Candidate] = { [scope] in

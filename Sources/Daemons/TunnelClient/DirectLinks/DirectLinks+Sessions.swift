@@ -15,7 +15,7 @@ extension DirectLinks: ClientSessionProvider {
 
     /// False if the introduction has ended during the handshake.
     func adopt(_ link: DirectDialer.Link, of address: NodeAddress, key: [UInt8]) -> Bool {
-        guard let session = self.begin(.dialer, with: address, key: key, peer: link.dialed.peer) else {
+        guard let session = self.begin(.dialer, with: address, key: key) else {
             link.dialed.discard(Close(.shutdown, "the link is no longer needed"))
             return false
         }
@@ -36,14 +36,14 @@ extension DirectLinks: ClientSessionProvider {
             else { return refusal }
             return .lane(of: session.driver, id: session.id, secret: session.secret)
         }
-        guard let session = self.begin(.acceptor, with: address, key: key, peer: peer.hello) else { return refusal }
+        guard let session = self.begin(.acceptor, with: address, key: key) else { return refusal }
         return .begin(session.driver, id: session.id, secret: session.secret)
     }
 
-    private func begin(_ side: SessionSide, with address: NodeAddress, key: [UInt8], peer: Hello) -> DirectSession? {
+    private func begin(_ side: SessionSide, with address: NodeAddress, key: [UInt8]) -> DirectSession? {
         guard !self.isStopped, let pair = self.table.pairs[address], pair.key == key else { return nil }
         let session = DirectSession(
-            side: side, key: key, peer: peer, configuration: self.servers.settings.sessionConfiguration,
+            side: side, key: key, configuration: self.servers.settings.sessionConfiguration,
             environment: self.servers.environment)
         session.driver.onPackets = { [weak self, weak session] packets in
             session?.count(received: packets)
@@ -91,9 +91,7 @@ extension DirectLinks: ClientSessionProvider {
 
     private func removeDuplicates(of new: DirectSession, among sessions: [DirectSession], with address: NodeAddress) {
         let reason = "a new link has replaced it"
-        for old in sessions where old !== new && old.addresses != nil {
-            // An older version keeps only one link, whatever its addresses.
-            guard old.addresses == new.addresses || !new.takesSignals else { continue }
+        for old in sessions where old !== new && old.addresses != nil && old.addresses == new.addresses {
             let punched: [DirectSession] = [old, new].filter { $0.isPunched(besides: self.scope.port) }
             if punched.count == 1 {
                 self.remove(punched[0], of: address, reason: reason)
@@ -116,7 +114,7 @@ extension DirectLinks: ClientSessionProvider {
         }
         if verdict == .preferred {
             session.preferredBy.insert(.thisWorker)
-            if session.takesSignals { self.links[address]?.send(.preferred, by: session.driver) }
+            self.links[address]?.send(.preferred, by: session.driver)
         } else if session.preferredBy.contains(.thisWorker) {
             // The other end would go on preferring it.
             self.remove(session, of: address, reason: "prefer_networks has changed")

@@ -29,8 +29,6 @@ final class DirectSession: SessionDelegate {
     /// An acceptor sends these in its WELCOME, and a lane presents them.
     let id: WireID
     let secret: SessionSecret
-    /// Whether the other worker has version 0.5.0 or later.
-    let takesSignals: Bool
     let since: Instant = .now
     /// Nil until the link is attached.
     var addresses: AddressPair?
@@ -47,12 +45,10 @@ final class DirectSession: SessionDelegate {
     private(set) var roundTrip: Duration?
     private var taken: (sent: UInt64, received: UInt64) = (0, 0)
 
-    init(side: SessionSide, key: [UInt8], peer: Hello, configuration own: SessionConfiguration, environment: TransportEnvironment)
-    {
+    init(side: SessionSide, key: [UInt8], configuration own: SessionConfiguration, environment: TransportEnvironment) {
         var configuration: SessionConfiguration = own
         configuration.announcesHeartbeat = true
         configuration.takesSlowerHeartbeat = true
-        self.takesSignals = peer.capabilities & HelloCapability.pairSignals != 0
         self.driver = SessionDriver(side: side, configuration: configuration, environment: environment)
         self.side = side
         self.key = key

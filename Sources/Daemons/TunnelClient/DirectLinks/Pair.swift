@@ -124,7 +124,7 @@ struct Pair {
         case .denied(.unknown)?:
             (.denied, self.isDisputed ? "the servers disagree about its token" : "a server does not admit it")
         case .granted? where self.isUp: (.direct, nil)
-        case .granted? where !self.isOnline: (.offline, "it is offline, has direct_links: false, or runs a version before 0.4.0")
+        case .granted? where !self.isOnline: (.offline, "it is offline, or has direct_links: false")
         case .granted? where self.failure == nil: (.pending, "dialling")
         case .granted?:
             (.unreachable, [self.failure, self.record.simultaneousOpenFailure].compactMap(\.self).joined(separator: "; "))

@@ -119,7 +119,7 @@ final class PairLinks {
     /// Call regularly while there is traffic or a trial.
     func tick(now: Instant) {
         defer { self.route() }
-        guard self.usable.contains(where: \.takesSignals) else { return }
+        guard !self.usable.isEmpty else { return }
         if self.isBacklogged { self.meter.noteBacklog() }
         for (path, probe) in self.meter.probes(for: self.chooser, pace: self.slowPace, now: now) {
             self.send(probe, by: self.link(of: path))

@@ -70,8 +70,7 @@ final class PathPinger {
             return
         }
         let answer: Introductions.Resolution? = self.direct.resolution.flatMap { $0.lookup == node ? $0 : nil }
-        let canAsk: Bool = self.servers.links.contains { $0.session.peerCapabilities & HelloCapability.usage != 0 }
-        if answer == nil, canAsk, .now < deadline {
+        if answer == nil, !self.servers.links.isEmpty, .now < deadline {
             self.direct.lookUp(node)
             self.direct.signal.wait(since: self.direct.signal.version, timeout: deadline - .now, on: self.eventLoop) {
                 self.addLegs(to: probes, until: deadline, promise)
@@ -128,7 +127,7 @@ final class PathPinger {
         promise.fail(
             self.servers.hasIntroducer
                 ? AdminError.notFound("no Node named \(node) is in the node network; see gotunnelctl nodes on a controller")
-                : AdminError(502, "\(node) has not been introduced, and no server of version 0.4.0 or later is linked"))
+                : AdminError(502, "\(node) has not been introduced, and no linked server has answered yet"))
     }
 
     private func send(to target: Target, from source: PacketAddress, to destination: PacketAddress) -> EventLoopFuture<PingProbe>

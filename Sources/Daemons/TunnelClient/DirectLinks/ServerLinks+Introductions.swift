@@ -8,7 +8,7 @@ extension ServerLinks: DirectLinks.Servers {
 
     /// A session without a link gets the latest when it resumes.
     func send(_ report: PathReport) {
-        for connection in self.connections where connection.supportsRouting && connection.isUp {
+        for connection in self.connections where connection.isUp {
             connection.session?.send(.paths(report))
         }
     }

@@ -50,14 +50,6 @@ final class ExposureRegistry: Sendable {
                 bind: PortBinding(address: self.settings.bind, sources: self.settings.allowFrom).text)
         }
 
-        /// Version 0.1.0 takes an exposure with listener options for one without a port, and accepts it as that.
-        /// - Parameter knowsSources: the server enforces `allow_from`.
-        func problem(in result: ExposureResult, knowsSources: Bool) -> String? {
-            if self.settings.allowFrom != nil, !knowsSources { return ExposureRegistry.lacksAllowFrom }
-            let isPortMissing = !self.listener.isDefault && self.settings.remotePort != nil && result.mappedPort == nil
-            return result.problem ?? (isPortMissing ? ExposureRegistry.outdatedServer : nil)
-        }
-
         /// The mapped port; nil while there is none.
         var port: Int? { self.settings.remotePort == 0 ? self.chosenPort : self.settings.remotePort }
 
@@ -86,9 +78,6 @@ final class ExposureRegistry: Sendable {
         var entries: [String: Entry] = [:]
         var version: UInt64 = 0
     }
-
-    static let lacksAllowFrom: String = "the server runs a version before 0.4.0, which cannot enforce allow_from; upgrade it"
-    static let outdatedServer = "the server runs version 0.1.0, which knows neither bind nor protocol: udp; upgrade it"
 
     private let state = Mutex(State())
     private let logger: Logger
@@ -140,7 +129,7 @@ final class ExposureRegistry: Sendable {
             let newProblem: String? = self.state.withLock { state in
                 guard let entry = state.entries[result.name], registered.version > entry.precedingVersion else { return nil }
                 state.entries[result.name]?.answered.insert(server)
-                let problem = entry.problem(in: result, knowsSources: registered.defaultAddress != nil)
+                let problem: String? = result.problem
                 state.entries[result.name]?.addresses[server] =
                     problem == nil && result.mappedPort != nil
                     ? entry.settings.bind?.description ?? registered.defaultAddress : nil
@@ -158,8 +147,6 @@ final class ExposureRegistry: Sendable {
         }
     }
 
-    var hasListenerOptions: Bool { self.state.withLock { $0.entries.values.contains { !$0.listener.isDefault } } }
-
     /// Discards a server's registration errors when its session ends.
     func forget(server: String) {
         self.state.withLock { state in
@@ -172,8 +159,7 @@ final class ExposureRegistry: Sendable {
     }
 
     /// The target of a stream that a server opens. Throws if it must be refused.
-    /// - Parameter server: the name of the one that opens it.
-    func target(of open: Open, client: String, server: () -> String?) throws(Refusal) -> DialTarget {
+    func target(of open: Open, client: String) throws(Refusal) -> DialTarget {
         guard case .exposure(let name, let exposure) = open.destination, name == client else {
             throw Refusal(.forbidden, "this client serves its own exposures only")
         }
@@ -183,12 +169,6 @@ final class ExposureRegistry: Sendable {
         if let refusal = entry.settings.portProtocol.refusal(of: open) { throw refusal }
         guard entry.health.isHealthy else {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
-        }
-        // Such a server may still listen on an earlier port of the exposure, at an address that is no longer wanted.
-        if !entry.problems.isEmpty, let problem = server().flatMap({ entry.problems[$0] }),
-            [Self.outdatedServer, Self.lacksAllowFrom].contains(problem)
-        {
-            throw Refusal(.notHere, "exposure \(exposure): \(problem)")
         }
         return entry.target.forStream(open)
     }

@@ -9,6 +9,15 @@ import TunnelWire
 final class ClientPackets {
     let device: NodeDevice
     let workerSwitch: WorkerSwitch
+    /// The apiserver's addresses that are left to the node network. Without any server, the last ones stay.
+    private(set) var pinnedApiservers: Set<HostPort> = []
+    /// The addresses of the names that a dial resolves by itself.
+    var dialledNames: [HostPort: [HostPort]] = [:]
+    /// The servers' addresses on this process's links, the latest first.
+    private var linkEnds: [IPAddress] = []
+    /// The same from the previous process of a dialled worker. Without them, a near controller would count as unreachable until it
+    /// dials, and the pods' connections to it would hang.
+    private(set) var earlierCallers: Set<IPAddress>
     private let environment: TransportEnvironment
     private let resumeTimer = TimerQueue.Timer()
     private var fallbackDelay: FallbackDelay
@@ -16,8 +25,11 @@ final class ClientPackets {
     private var carriers: [SessionDriver] = []
     private var address: NodeAddress? { self.workerSwitch.address }
 
+    private static let earlierLinkLimit: Int = 16
+
     init(_ device: NodeDevice, environment: TransportEnvironment) {
         self.device = device
+        self.earlierCallers = device.learned.callers
         self.environment = environment
         self.fallbackDelay = FallbackDelay(now: environment.now)
         self.workerSwitch = WorkerSwitch(device: device.packets)
@@ -93,17 +105,31 @@ final class ClientPackets {
         self.device.set(hasServerLink: hasServerLink, directPeers: self.workerSwitch.directLinks.keys)
     }
 
+    /// The addresses from which servers dial this worker, if they do.
+    var callers: Set<IPAddress> { self.earlierCallers.union(self.linkEnds) }
+
+    func noteLink(to address: IPAddress) {
+        self.linkEnds = [address] + self.linkEnds.filter { $0 != address }.prefix(Self.earlierLinkLimit)
+    }
+
+    func forgetEarlierCallers() { self.earlierCallers = [] }
+
+    /// Returns whether anything has changed. An address that the device cannot carry stays intercepted, or the machine might lose
+    /// its only apiserver.
+    func pin(apiservers addresses: [HostPort]) -> Bool {
+        let carried = Set(addresses.filter { $0.address.map(self.device.mayCarry) ?? false })
+        defer { self.pinnedApiservers = carried }
+        return carried != self.pinnedApiservers
+    }
+
     /// What the servers are told about the device.
     var report: RouteClaims.Device? { self.address.map { .init(address: $0, problem: self.device.problem ?? "") } }
 
-    /// Why no server takes packets of that family; nil if one does.
-    func obstacle(isIPv6: Bool) -> String? {
-        let linked: [SessionDriver] = self.carriers.filter(\.isAttached)
-        if linked.isEmpty, self.device.usesLAN {
-            return "no server is linked, so packets go unencrypted to a controller of this LAN; run gotunnelctl doctor"
-        }
-        if linked.isEmpty { return "no linked server carries packets for this worker; run gotunnelctl doctor on a controller" }
-        return isIPv6 && !linked.contains(where: \.takesIPv6)
-            ? "the linked servers run a version before 0.5.0, which carries only IPv4" : nil
+    /// Why no server takes packets; nil if one does.
+    var obstacle: String? {
+        guard !self.carriers.contains(where: \.isAttached) else { return nil }
+        return self.device.usesLAN
+            ? "no server is linked, so packets go unencrypted to a controller of this LAN; run gotunnelctl doctor"
+            : "no linked server carries packets for this worker; run gotunnelctl doctor on a controller"
     }
 }

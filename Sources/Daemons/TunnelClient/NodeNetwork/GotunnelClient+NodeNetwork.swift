@@ -29,11 +29,7 @@ extension GotunnelClient {
                 worker.pinger = PathPinger(servers: worker.links, direct: direct, workerSwitch: packets.workerSwitch)
                 direct.start(with: stored)
             }
-            // After a live upgrade, the sessions may have resumed already.
-            worker.links.linkEnds.forEach(device.noteLink)
-            worker.links.earlierCallers = device.learned.callers
-            worker.links.expireEarlierCallers()
-            worker.links.exemptLinks(also: learned)
+            worker.links.exemptEarlierLinks(also: learned)
             packets.update(worker.links.connections)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
         }
@@ -52,11 +48,9 @@ extension GotunnelClient {
 
     func nodeRows() async throws -> [RouteRow] {
         guard let rows = self.nodeDevice?.rows else { return [] }
-        let (ipv4, ipv6): (String?, String?) = try await self.onLoop {
-            ($0.links.packets?.obstacle(isIPv6: false), $0.links.packets?.obstacle(isIPv6: true))
-        }
+        let obstacle: String? = try await self.onLoop { $0.links.packets?.obstacle }
         return rows.map { row in
-            guard row.via == .tunnel, let reason = row.isIPv6 ? ipv6 : ipv4 else { return row }
+            guard row.via == .tunnel, let reason = obstacle else { return row }
             return RouteRow(destination: row.destination, kind: row.kind, via: row.via, state: .offline, reason: reason)
         }
     }

@@ -80,10 +80,7 @@ enum NodeReports {
     private static func ports(
         of nonWorkers: [IPAddress], _ infos: [NodeNetworkInfo], earlier: NodeAssignment?
     ) -> [IPAddress: Set<PortRange>] {
-        func ports(of info: NodeNetworkInfo) -> [PortRange] {
-            // Version 0.3.0 does not say what it admits.
-            (info.details?.ownPorts ?? [1...65_535]).map { PortRange($0) }
-        }
+        func ports(of info: NodeNetworkInfo) -> [PortRange] { (info.details?.ownPorts ?? []).map { PortRange($0) } }
         let forwarded = Set(infos.flatMap(ports))
         var result = Dictionary(uniqueKeysWithValues: nonWorkers.map { ($0, forwarded) })
         for controller in earlier?.controllers ?? [] { result[controller]?.formUnion(earlier?.portsByNode[controller] ?? []) }

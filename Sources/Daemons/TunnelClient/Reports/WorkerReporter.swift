@@ -36,7 +36,7 @@ final class WorkerReporter {
         var drivers: [WireID: SessionDriver] = [:]
         for connection in links.connections where connection.isUp {
             guard let id = connection.sessionID, let driver = connection.session else { continue }
-            if driver.peerCapabilities & HelloCapability.usage != 0 { drivers[id] = driver }
+            drivers[id] = driver
         }
         let sessions: [(WireID, resumes: Int)] = drivers.map { ($0, $1.snapshot().resumes) }
         for (id, frame) in self.reports.frames(for: report, to: sessions, time: Timestamp.now().milliseconds, now: links.now) {

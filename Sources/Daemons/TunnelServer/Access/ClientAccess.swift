@@ -44,7 +44,7 @@ struct ClientAccess {
     }
 
     /// Why this credential does not entitle a client to the name, on whichever server it has a session; nil if it does.
-    /// - Parameter credential: nil from a server of a version before 0.3.0, which has to be trusted.
+    /// - Parameter credential: nil for a session that was handed over without one; its server has checked it.
     func denial(of name: String, with credential: ClientCredential?) -> Denial? {
         switch credential {
         case .enrolled where self.revokedElsewhere.contains(name): Self.revoked(name)

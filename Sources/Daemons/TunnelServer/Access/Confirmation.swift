@@ -16,9 +16,7 @@ struct Confirmation: Equatable {
         for name in Set(present + (view.leadership?.voters.voters.map(\.name) ?? [])).sorted() {
             if let report = view.reports[name], report.enforced >= index {
                 self.confirmed.append(name)
-            } else if let storesRecords = view.linked[name], !storesRecords {
-                self.missing[name] = "it runs a version before 0.3.0"
-            } else if view.linked[name] == nil, view.reports[name] == nil {
+            } else if !view.linked.contains(name), view.reports[name] == nil {
                 self.missing[name] = "it is not linked"
             } else {
                 self.missing[name] = "it has not received the change"

@@ -26,7 +26,7 @@ struct RotationPlan: Equatable {
         self.usesEtcd = view.leadership?.engine == .etcd
         let voters = view.leadership?.voters.voters ?? []
         for voter in voters {
-            let isUp = voter.name == own || view.linked[voter.name] != nil
+            let isUp = voter.name == own || view.linked.contains(voter.name)
             if let key = records.serverKey(voter.name), key.id == voter.id {
                 let address = view.members.first { $0.name == voter.name }?.addresses.first
                 self.recipients.append(
@@ -41,13 +41,11 @@ struct RotationPlan: Equatable {
         self.lockedOut = view.retired.union(view.members.map(\.name)).subtracting(names).sorted()
         // A server that lost its state is linked under a voter's name, with another id.
         let learner = view.members.first { member in
-            view.linked[member.name] != nil && !view.retired.contains(member.name)
+            view.linked.contains(member.name) && !view.retired.contains(member.name)
                 && !voters.contains { $0.name == member.name && $0.id == member.id }
         }
         if !names.contains(own) {
             self.obstacle = "this server is not a voter: run the command on one"
-        } else if let old = names.filter({ view.linked[$0] == false }).min() {
-            self.obstacle = "\(old) runs a version before 0.3.0: upgrade it first"
         } else if let learner, !force {
             self.obstacle =
                 "\(learner.name) is linked but not a voter, so it would be locked out: "

@@ -52,13 +52,10 @@ final class SecretRotation: Sendable {
 
     // MARK: Keys
 
-    /// What this server has to add to the records; nil if nothing. It never writes the first record, which would end the
-    /// compatibility with version 0.1.0.
+    /// What this server has to add to the records; nil if nothing.
     var unpublishedKey: ServerKeyRecord? {
         let records = self.store.records
-        guard let key = self.key, !records.isEmpty, self.isVoter(self.voter) else {
-            return nil
-        }
+        guard let key = self.key, self.isVoter(self.voter) else { return nil }
         let record = ServerKeyRecord(id: self.voter.id, publicKey: key.publicKey)
         return records.serverKey(self.voter.name) == record ? nil : record
     }
@@ -76,7 +73,7 @@ final class SecretRotation: Sendable {
     /// The digests that this server has to add to the records.
     var unpublishedRetirements: [String] {
         let records: Records = self.store.records
-        guard !records.isEmpty, self.isVoter(self.voter) else { return [] }
+        guard self.isVoter(self.voter) else { return [] }
         return self.access.credentials.current.rotated?.retired.filter { records[RecordKind.retired.key($0)] == nil } ?? []
     }
 

@@ -47,22 +47,6 @@ struct SettingsAdmin: AdminClusterSettings {
 
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
         let settings: SharedSettings = try Self.parse(document)
-        // An older server would admit no clients under settings that it cannot parse.
-        if settings.nodePorts != nil, let old = self.directory.server(before: .v040) {
-            throw AdminError(409, "\(old) runs a version before 0.4.0, which cannot read the key kubernetes: upgrade it first")
-        }
-        if settings.podPorts != nil || settings.networks != nil, let old = self.directory.server(before: .v050) {
-            let keys: String = settings.podPorts != nil ? "the key pod_ports" : "prefer_networks and avoid_networks"
-            throw AdminError(409, "\(old) runs a version before 0.5.0, which cannot read \(keys): upgrade it first")
-        }
-        if settings.lanHosts != nil || settings.distribution != nil, let old = self.directory.server(before: .v060) {
-            let key: String = settings.lanHosts != nil ? "lan_hosts" : "distribution"
-            throw AdminError(409, "\(old) runs a version before 0.6.0, which cannot read the key \(key): upgrade it first")
-        }
-        if settings.redundancy != nil, let old = self.directory.server(before: .v080) {
-            throw AdminError(
-                409, "\(old) runs a version before 0.8.0, which cannot read the key redundancy: upgrade it first")
-        }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}

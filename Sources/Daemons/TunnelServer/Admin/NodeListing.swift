@@ -27,9 +27,19 @@ struct NodeListing {
         let controllers: [NodeRow] = [self.own] + self.peers.map(self.row)
         let problems: [String: [ReportedFinding]] = self.problems
         let exposures: [String: [ReportedFinding]] = self.unhealthyExposures
-        return controllers.sorted { $0.name < $1.name }
+        let daemons: [NodeRow] =
+            controllers.sorted { $0.name < $1.name }
             + self.workers.map { self.row(of: $0, problems: problems, exposures: exposures[$0.name] ?? []) }
+        return daemons.map(Self.judgingVersion)
             + self.others.sorted { $0.name < $1.name }.map { Self.row(of: $0, problems: problems) }
+    }
+
+    /// A version that is refused explains whatever else is wrong, so it comes first.
+    private static func judgingVersion(of machine: NodeRow) -> NodeRow {
+        guard let refusal = machine.version.flatMap({ Version.refusal(of: machine.name, running: $0) }) else { return machine }
+        var row: NodeRow = machine
+        row.findings.insert(Self.finding(refusal), at: 0)
+        return row
     }
 
     // MARK: Controllers

@@ -50,9 +50,7 @@ struct ServerAdmin: AdminSource {
         status.settingsRevision = settings.revision == 0 ? nil : settings.revision
         status.settingsProblem = settings.problem
         let differences = view.policyDifferences(from: self.shared.name)
-        let unknown = view.linked.filter { !$0.value }.keys.sorted()
         status.policyDifferences = differences.isEmpty ? nil : differences
-        status.policyUnknown = unknown.isEmpty ? nil : unknown
         status.workers = await self.server.fleet.totals()
         status.workerVersions = await self.server.fleet.versions()
         status.lostVotes = view.lostVotes.isEmpty ? nil : view.lostVotes

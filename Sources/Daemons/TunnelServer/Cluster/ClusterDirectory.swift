@@ -137,21 +137,9 @@ final class ClusterDirectory: Sendable {
     /// The clients with a session on any server.
     var clientNames: Set<String> { self.state.withLock { Set($0.own.keys).union($0.owners.keys) } }
 
-    enum Release: Int {
-        case v040 = 4
-        case v050 = 5
-        case v060 = 6
-        case v080 = 8
-
-        /// - Parameter software: as in a HELLO, such as `gotunnel/0.7.0`.
-        func isLater(than software: String) -> Bool {
-            software.firstMatch(of: /\/0\.(\d+)\./).flatMap { Int($0.1) }.map { $0 < self.rawValue } ?? false
-        }
-    }
-
-    /// Any peer that runs an earlier version.
-    func server(before release: Release) -> ServerName? {
-        self.otherServers.first { release.isLater(than: $0.record?.software ?? "") }?.member.name
+    /// Any peer that runs an earlier version. A new key of the cluster settings is refused while there is one (CONTRIBUTING.md).
+    func server(before release: String) -> ServerName? {
+        self.otherServers.first { Version.isEarlier($0.record?.software ?? "", than: release) }?.member.name
     }
 
     // MARK: Ports

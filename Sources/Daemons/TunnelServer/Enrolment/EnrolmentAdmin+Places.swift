@@ -12,33 +12,13 @@ extension EnrolmentAdmin {
         let place: WorkerPlace = try self.parse(dial: request.dial, nodeIP: request.nodeIp)
         guard terms.role == .worker, terms.names.isExact else {
             guard place.isEmpty else { throw AdminError(400, "--dial and --node-ip are for one worker: give its name") }
-            if terms.role == .worker, request.replace == true { try self.expectServersKeepProperties(of: terms.names) }
             return place
         }
         let name: String = "\(terms.names)"
         if let address = place.nodeIP, let objection = self.objection(toNodeIP: address, of: name) {
             throw AdminError(409, "--node-ip \(address): \(objection)")
         }
-        let hasPlace: Bool = !place.isEmpty || !(self.shared.enrolment.worker(name)?.place ?? place).isEmpty
-        if hasPlace, let old = self.shared.directory.server(before: .v040) {
-            throw AdminError(409, "\(old) runs a version before 0.4.0, which lacks --dial and --node-ip: upgrade it first")
-        }
         return place
-    }
-
-    /// Any server may answer the join.
-    private func expectServersKeepProperties(of names: NamePattern) throws {
-        guard let old = self.shared.directory.server(before: .v050) else { return }
-        let records: Records = self.shared.enrolment.records
-        let affected: String? = records.names(of: .worker).first { name in
-            guard names.matches(name), let worker = records.worker(name) else { return false }
-            return !worker.place.isEmpty
-        }
-        guard let affected else { return }
-        throw AdminError(
-            409,
-            "\(old) runs a version before 0.5.0, which would forget the --dial or --node-ip of \(affected): upgrade it first, "
-                + "or invite each worker by name")
     }
 
     func readdress(_ request: ReaddressRequest) async throws -> ActionResult {

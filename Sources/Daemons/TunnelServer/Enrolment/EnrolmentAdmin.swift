@@ -73,9 +73,6 @@ struct EnrolmentAdmin: AdminEnrolment {
         guard let seconds = request.ephemeralSeconds else { return nil }
         if request.controller ?? false { throw AdminError(400, "only workers can be ephemeral") }
         guard seconds >= 1, seconds <= 365 * 86_400 else { throw AdminError(400, "ephemeral must be from 1 second to 365 days") }
-        if let old = self.shared.directory.server(before: .v040) {
-            throw AdminError(409, "\(old) runs a version before 0.4.0, which would enrol them for good: upgrade it first")
-        }
         return UInt32(seconds.rounded(.up))
     }
 

@@ -100,17 +100,13 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         if isWorker, case .refused(let reason) = self.shared.rules.current.policy.mayConnect(client: name) {
             throw EnrolmentError(.refused, reason)
         }
-        if invitation.place.nodeIP != nil, peer.hello.capabilities & HelloCapability.ordinaryNodes == 0 {
-            throw EnrolmentError(
-                .refused, "\(name) runs a version before 0.4.0, which would change its InternalIP: upgrade it first")
-        }
         if isWorker, let addresses = request.applicant.addresses,
             let refusal = NodeNameCheck(name, in: self.shared)?.refusal(ofMachineWith: addresses, invitedBy: invitation)
         {
             throw EnrolmentError(.refused, refusal)
         }
         // First, so that a failure here does not use up the invitation.
-        let controller = isWorker ? nil : try await self.controllerDetails(for: invitation, peer.hello)
+        let controller = isWorker ? nil : try await self.controllerDetails(for: invitation)
         let place: WorkerPlace = try await self.writer.commit { [overdue] transaction throws(EnrolmentError) in
             try transaction.join(
                 name, invitation: key, credential: credential, keeping: request.currentTokenID, by: request.applicant,
@@ -144,7 +140,7 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         return invitation.yields(AuthenticationKey(secret, for: .clusterSecret), isOriginal: isOriginal)
     }
 
-    private func controllerDetails(for invitation: InvitationRecord, _ joiner: Hello) async throws -> JoinAnswer.Controller {
+    private func controllerDetails(for invitation: InvitationRecord) async throws -> JoinAnswer.Controller {
         let secret = try self.clusterSecret()
         let settings = self.shared.settings.current
         let reports = await self.shared.cluster.view().reports
@@ -155,11 +151,6 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         guard invitation.issuer.map({ $0.policy(given: reports) == PolicyDigest(settings) }) ?? true else {
             throw EnrolmentError(
                 .unanswered, "\(settings.name) has another policy than the inviting controller, which has to be up")
-        }
-        let hasNoPolicy: Bool = settings.clients == nil && self.shared.clusterSettings.current.revision == 0
-        guard joiner.supportsReports || hasNoPolicy else {
-            throw EnrolmentError(
-                .refused, "\(joiner.name) runs a version before 0.3.0, which would ignore the policy: upgrade it first")
         }
         return try self.controllerDetails(secret: secret, settings)
     }
@@ -287,7 +278,7 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
                     // The loop repeats this until the records show it.
                     try? await self.writer.commit { transaction in
                         if isJoining { transaction.completeJoin(ofController: name) }
-                        if isBack { transaction.reinstate(controller: name, installation: self.shared.proof.party.installation) }
+                        if isBack { transaction.reinstate(controller: name) }
                         if let key { transaction.publish(key, of: name) }
                         transaction.retire(secrets: retired)
                     }

@@ -17,6 +17,8 @@ struct SessionSample: Sendable {
     var isSeen: Bool
     /// The session has ended because no new link came.
     var hasExpired: Bool = false
+    /// No session has begun, because the client is too old.
+    var isOutdated: Bool = false
 }
 
 /// One server's knowledge of all workers: where they are linked, and their history. Sans-IO.
@@ -40,8 +42,10 @@ struct FleetLedger {
         /// The version and the address of the session here.
         var description: (version: String, address: String)?
         var listedAt: UInt64
+        /// It has been refused for its version, and is listed until then even if it is not enrolled.
+        var refusedUntil: UInt64 = 0
 
-        /// A server before version 0.3.0 sends no reports.
+        /// The registry may be ahead of that server's report.
         func link(at server: ServerName) -> WorkerLink { self.links[server] ?? WorkerLink(isAttached: true) }
 
         /// The worker sends all of its servers the same, but each judges its clock. If one agrees, the wrong clock is a server's.
@@ -58,6 +62,8 @@ struct FleetLedger {
     static let retention: UInt64 = 600_000
     /// In milliseconds. After a longer gap between updates, this server was paused and its sessions may be long dead.
     private static let longestGap: UInt64 = 30_000
+    /// In milliseconds: several of the longest pauses after which a refused client dials again.
+    private static let refusalRetention: UInt64 = 120_000
     private static let capacity = 200_000
     /// The unit is milliseconds.
     private static let lostRetention: UInt64 = 24 * 3_600_000
@@ -119,7 +125,7 @@ struct FleetLedger {
         if now > self.updatedAt + Self.longestGap { self.trustedFrom = now + Self.longestGap / 2 }
         // The clock may have been set back.
         self.trustedFrom = min(self.trustedFrom, now + Self.longestGap / 2)
-        if enrolled != self.enrolled || samples.contains(where: \.hasExpired) { self.revision += 1 }
+        if enrolled != self.enrolled || samples.contains(where: { $0.hasExpired || $0.isOutdated }) { self.revision += 1 }
         self.updatedAt = now
         self.enrolled = enrolled
         var own = [String: WorkerLink](minimumCapacity: samples.count)
@@ -148,6 +154,7 @@ struct FleetLedger {
         var entry = self.entries[sample.name] ?? Entry(listedAt: now)
         let before = entry.history
         if sample.traffic != WorkerHistory.Traffic() { entry.history.add(sample.traffic, at: self.server) }
+        entry.refusedUntil = sample.isOutdated ? now + Self.refusalRetention : 0
         let isNew = entry.description.map { $0 != (sample.version, sample.address) } ?? true
         // A backup must not take the place of the holder.
         if isNew, sample.link != nil || !entry.isOnline {
@@ -212,11 +219,14 @@ struct FleetLedger {
 
     // MARK: Listing
 
-    private func isListed(_ name: String, _ entry: Entry) -> Bool { !entry.holders.isEmpty || self.enrolled.contains(name) }
+    private func isListed(_ name: String, _ entry: Entry) -> Bool { self.isPresent(entry) || self.enrolled.contains(name) }
 
-    /// The enrolled workers, and the other clients that have a session.
+    /// Whether it has a session, or is still trying to get one.
+    private func isPresent(_ entry: Entry) -> Bool { !entry.holders.isEmpty || self.updatedAt < entry.refusedUntil }
+
+    /// The enrolled workers, and the other clients that are present.
     private var listed: [String] {
-        Array(self.enrolled) + self.entries.filter { !$1.holders.isEmpty && !self.enrolled.contains($0) }.keys
+        Array(self.enrolled) + self.entries.filter { self.isPresent($1) && !self.enrolled.contains($0) }.keys
     }
 
     /// Whoever is listed as offline, and the other clients that were cut off.

@@ -284,7 +284,7 @@ actor FleetMonitor {
         let first = self.loops.all[0]
         let own = await self.reporter.report()
         // `submit` fails only after the event loop has ended.
-        guard let peers = try? await first.eventLoop.submit({ first.value.relay.reportingPeers }).get() else { return }
+        guard let peers = try? await first.eventLoop.submit({ first.value.relay.responsivePeers }).get() else { return }
         self.exchange.note(changed: self.ledger.changed)
         self.ledger.changed = []
         self.reports = self.reports.filter { peers.contains($0.key) }

@@ -57,6 +57,6 @@ extension QuorumWatch.Voters {
         let running: [ServerName] = view.members.filter { $0.state == .alive || $0.state == .restarting }.map(\.name) + [own]
         self.init(
             own: own, isLeader: leader == own, all: all, able: Set(all).intersection(running).subtracting(view.lostVotes),
-            linked: Set(view.linked.keys), isWaived: isWaived)
+            linked: view.linked, isWaived: isWaived)
     }
 }

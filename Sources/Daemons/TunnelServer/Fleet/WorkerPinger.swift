@@ -87,8 +87,8 @@ final class WorkerPinger: Sendable {
             $0[id] = { promise.succeed($0.isEmpty ? .answered(after: .now - sent, shortest: nil) : .failed($0)) }
         }
         first.post { relay in
-            guard relay.reportingPeers.contains(peer) else {
-                return self.finish(id, "\(peer) does not answer, or runs a version before 0.3.0")
+            guard relay.responsivePeers.contains(peer) else {
+                return self.finish(id, "\(peer) does not answer")
             }
             relay.send(PingMessage(id: id, content: .request(client: worker)).message, to: peer)
             first.eventLoop.scheduleTask(in: Self.timeout) { self.finish(id, "no answer from \(peer) within 5 s") }

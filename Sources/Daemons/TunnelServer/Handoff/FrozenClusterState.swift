@@ -4,8 +4,7 @@ import TunnelTransport
 import TunnelWire
 
 extension HandoffKind {
-    /// A part of what `cluster.state` would hold if the disk had kept up. They follow the header. Optional: a version before
-    /// 0.5.0 reads the file.
+    /// A part of what `cluster.state` would hold if the disk had kept up. They follow the header.
     static let clusterState = HandoffKind(rawValue: 0x8307)
 }
 

@@ -39,7 +39,7 @@ struct FrozenClient: Codable, Sendable {
         var wantsPort: Bool
         /// When its port was granted, in milliseconds since 1970.
         var claimedAt: UInt64?
-        /// With options, the port is here instead of in `mappedPort`, where version 0.1.0 would open it without them.
+        /// With options, the port is here instead of in `mappedPort`.
         var listener: Listener?
 
         private enum CodingKeys: String, CodingKey {

@@ -65,13 +65,8 @@ final class InquiryRouter: Sendable {
             Placement.loop(key: Placement.key(client: name), count: self.sessions.count)]
         let driver: @Sendable () -> SessionDriver? = { home.value.session(named: name)?.driver }
         // A loop that has ended has no sessions.
-        let capabilities: UInt64? = try? await home.eventLoop.submit {
-            driver().flatMap { $0.isAttached ? $0.peerCapabilities : nil }
-        }.get()
-        guard let capabilities, let body = try? AdminJSON.encode(request.inquiry) else { return nil }
-        guard capabilities & HelloCapability.inquiries != 0 else {
-            return InquiryAnswer(refusal: "it runs a version before 0.7.0")
-        }
+        let isLinked: Bool = (try? await home.eventLoop.submit { driver()?.isAttached ?? false }.get()) ?? false
+        guard isLinked, let body = try? AdminJSON.encode(request.inquiry) else { return nil }
         return await self.shared.inquiries.answer(of: name, within: request.inquiry.timeout) { id in
             home.eventLoop.execute { driver()?.send(.inquiry(InquiryFrame(id: id, body: ByteBuffer(bytes: body)))) }
         }
@@ -89,8 +84,7 @@ final class InquiryRouter: Sendable {
                 timeout: request.inquiry.timeout + .seconds(1))
             return InquiryAnswer(body: answer.body)
         } catch {
-            let isOld: Bool = error.server.map { $0.capabilities & HelloCapability.inquiries == 0 } ?? false
-            return InquiryAnswer(refusal: isOld ? "\(peer) runs a version before 0.7.0" : "\(peer) cannot be asked: \(error)")
+            return InquiryAnswer(refusal: "\(peer) cannot be asked: \(error)")
         }
     }
 }

@@ -31,7 +31,7 @@ extension Registration {
     private func request(_ holder: PortHolder) -> UInt64 {
         let bound = NIOLoopBound(WeakRegistration(self), eventLoop: self.driver.environment.eventLoop)
         let allowed = self.rules.current.policy.pickedPorts(client: holder.client)
-        // Request the carried port by number: the leader may run an earlier version, or not have seen the reservation yet.
+        // Request the carried port by number: the leader may not have seen the reservation yet.
         let carried = self.directory.carriedPort(of: holder).flatMap { port in
             allowed.contains { $0.contains(port) } ? [port...port] : nil
         }

@@ -60,12 +60,10 @@ final class PeerPool {
     /// The session with a server, with or without a link; nil while there is none.
     func driver(_ name: ServerName) -> SessionDriver? { self.peers[name]?.session?.driver }
 
-    /// The session with the server of a hint, if it answers and accepts forwarded links.
+    /// The session with the server of a hint, if it answers.
     func driver(forwardingTo server: LinkHint.Server) -> SessionDriver? {
         let session = self.peers.first { LinkHint.Server(name: $0.key) == server }?.value.session
-        guard let driver = session?.driver, driver.isResponsive, let hello = session?.peer, hello.supportsForwarding else {
-            return nil
-        }
+        guard let driver = session?.driver, driver.isResponsive else { return nil }
         return driver
     }
 

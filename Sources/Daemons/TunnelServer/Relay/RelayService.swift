@@ -131,10 +131,8 @@ final class RelayService: PeerSessionProvider {
         self.outbound.note(member.name, isDead: isGone, isRestarting: member.state == .restarting)
     }
 
-    /// The peers that answer and have ``HelloCapability/reports``. To others, messages 7 and 8 are a protocol violation.
-    var reportingPeers: Set<ServerName> {
-        Set(self.sessions.filter { $0.1.isResponsive && $0.1.peerCapabilities & HelloCapability.reports != 0 }.map(\.0))
-    }
+    /// The peers that answer.
+    var responsivePeers: Set<ServerName> { Set(self.sessions.filter(\.1.isResponsive).map(\.0)) }
 
     /// Prefers the outbound session. An inbound one is the fallback, because a path may be open in one direction only.
     func send(_ message: ByteBuffer, to name: ServerName) {
@@ -152,9 +150,7 @@ final class RelayService: PeerSessionProvider {
     func packetSession(with name: ServerName) -> SessionDriver? {
         let dialled: SessionDriver? = self.outbound.driver(name)
         if let dialled, dialled.isResponsive { return dialled }
-        let accepted: PeerInbound? = self.inbound.values.first {
-            $0.server == name && $0.driver.isResponsive && $0.driver.peerCapabilities & HelloCapability.packetsBothWays != 0
-        }
+        let accepted: PeerInbound? = self.inbound.values.first { $0.server == name && $0.driver.isResponsive }
         return accepted?.driver ?? dialled
     }
 

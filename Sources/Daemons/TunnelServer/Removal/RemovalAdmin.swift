@@ -55,11 +55,10 @@ struct RemovalAdmin {
         if plan.voter != nil || plan.view.retired.contains(name) || !isFormer { try await self.takeVote(plan) }
         let next: String = "if it is gone for good, run gotunnelctl remove \(name)"
         guard plan.voter == nil else { return ActionResult("\(ClusterChange.remove(voter: name).success); \(next)") }
-        guard name != plan.own, plan.view.linked[name] == nil else {
+        guard name != plan.own, !plan.view.linked.contains(name) else {
             return ActionResult("\(name) has no vote, and still runs; \(next)")
         }
-        // The first record would end the compatibility with version 0.1.0.
-        if !plan.view.records.isEmpty { try await self.retire(plan, isFinal: false) }
+        try await self.retire(plan, isFinal: false)
         return ActionResult("the cluster no longer lists \(name), or waits for it; it returns as a learner if it starts")
     }
 
@@ -96,11 +95,11 @@ struct RemovalAdmin {
         if plan.voter != nil { try await self.takeVote(plan) }
         try await self.retire(plan, isFinal: true)
         let view: ClusterView = await self.shared.cluster.view(within: Self.departureTime) { view in
-            view.linked[name] == nil && !view.members.contains { $0.name == name }
+            !view.linked.contains(name) && !view.members.contains { $0.name == name }
         }
-        guard view.linked[name] == nil else {
+        guard !view.linked.contains(name) else {
             throw AdminError(
-                409, "\(name) has lost its vote but still runs, as versions before 0.6.0 do; stop it, then repeat this command")
+                409, "\(name) has lost its vote but still runs; stop it, then repeat this command")
         }
         if view.retired.contains(name) { try await self.shared.cluster.perform(.forgetVoter(name)) }
     }

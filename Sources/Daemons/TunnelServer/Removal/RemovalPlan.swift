@@ -122,7 +122,7 @@ struct RemovalPlan {
             let tolerance: String = voters.count < 3 ? "; the cluster then tolerates no failure" : ""
             result.effects.append("it loses its vote, which leaves \(voters.joined(separator: ", "))\(tolerance)")
         }
-        if self.view.linked[self.name] != nil {
+        if self.view.linked.contains(self.name) {
             result.effects.append("it is running, and stops serving: its connections end, and its apiserver reaches no worker")
         }
         if !self.dependants.isEmpty {

@@ -96,13 +96,13 @@ final class SessionRouting {
 
     func answerPaths() { self.paths?.answer(on: self.driver, from: self.details.source, isEnrolled: self.details.place != nil) }
 
-    func resumed(by peer: AuthenticatedPeer) {
-        // The client may have been downgraded in place.
+    func resumed() {
+        // The client may be a new process, which reports again.
         self.paths.take()?.isActive = false
         self.isListening = false
         self.healthyElsewhere = []
         self.setLinked(true)
-        self.claim(peer.hello.supportsRouting ? self.claimed : RouteClaims())
+        self.applyRules()
     }
 
     func claim(_ claims: RouteClaims) {
@@ -130,10 +130,9 @@ final class SessionRouting {
         self.directory.publish(routes: record, of: self.client)
     }
 
-    /// Those of the worker's addresses that a Node without a daemon has too. A client before 0.8.0 tells only its locator.
+    /// Those of the worker's addresses that a Node without a daemon has too.
     private var sharedAddresses: [RouteClaims.SharedAddress] {
-        let locals: [NodeAddress] = self.paths?.report.locator?.locals.compactMap { IPAddress(ipv4: $0.address).node } ?? []
-        return Set(self.claimed.sharedAddresses.map(\.address) + locals).sorted().compactMap { address in
+        Set(self.claimed.sharedAddresses.map(\.address)).sorted().compactMap { address in
             guard self.table.nodes?.owner(of: address) == .nodeWithoutDaemon else { return nil }
             return .init(address, isLinkSource: HostPort(self.details.source)?.address?.unmapped == address.ip)
         }

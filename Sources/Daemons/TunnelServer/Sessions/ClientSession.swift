@@ -207,7 +207,7 @@ final class ClientSession: SessionDelegate {
         self.onChange(self)
         self.awaitedUntil = nil
         self.dependencies.inquiries.abandon(thoseOf: self.name)
-        self.routing.resumed(by: peer)
+        self.routing.resumed()
         self.route?.localLinked()
         self.dependencies.routing.signal.notify()
         // The client may be a new process by now.
@@ -358,14 +358,12 @@ final class ClientSession: SessionDelegate {
 
     private func received(_ frame: WorkerReport) {
         self.report = frame.report.shifted(from: frame.time, to: Timestamp.now().milliseconds)
-        // An older client does not say when its clock is set, as by NTP just after a boot.
-        let tellsClock: Bool = !ClusterDirectory.Release.v080.isLater(than: self.software)
-        self.clock = tellsClock ? RemoteClock(time: frame.time, readAt: BootClock.now) : nil
+        self.clock = RemoteClock(time: frame.time, readAt: BootClock.now)
         self.direct = self.direct + WorkerHistory.Traffic(received: frame.directSent, sent: frame.directReceived)
         self.onChange(self)
     }
 
-    /// A backup's answer to REGISTER. It also informs clients that do not know BACKUP.
+    /// A backup's answer to REGISTER.
     private func refuseExposures() {
         guard let register = self.register, let reason = self.backupReason else { return }
         let results = register.exposures.prefix(Limits.exposures).map {

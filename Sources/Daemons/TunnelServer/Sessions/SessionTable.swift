@@ -82,6 +82,17 @@ final class SessionTable: ClientSessionProvider {
         return decision
     }
 
+    func refusedAsOutdated(_ peer: AuthenticatedPeer) {
+        let name: String = peer.hello.name
+        self.noteTurnedAway(name, tokenID: peer.token?.id)
+        // Only who may use the name can change what is known of it.
+        guard case .success = self.dependencies.access.current.admit(name, tokenID: peer.token?.id, key: peer.token?.key) else {
+            return
+        }
+        self.reading.note(
+            ended: SessionSample(name: name, version: peer.hello.software, address: peer.address, isSeen: true, isOutdated: true))
+    }
+
     private func noteTurnedAway(_ name: String, tokenID: String?) {
         guard let tokenID, let worker = self.dependencies.access.enrolment.worker(name) else { return }
         if worker.ephemeralSeconds != nil, worker.key(withID: tokenID) != nil { self.reading.turnedAway.insert(name) }

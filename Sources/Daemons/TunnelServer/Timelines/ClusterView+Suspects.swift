@@ -10,7 +10,7 @@ extension ClusterView {
     /// - Parameter advertised: where this server says that its peers reach it.
     func suspects(own: Voter, at advertised: [PeerAddress], now: Timestamp) -> Set<PeerAddress> {
         // The peers that follow a refused leader are apart from this server too.
-        let linked: [MemberView] = self.refused.isEmpty ? [] : self.members.filter { self.linked[$0.name] != nil }
+        let linked: [MemberView] = self.refused.isEmpty ? [] : self.members.filter { self.linked.contains($0.name) }
         var addresses: Set<PeerAddress> = Set(linked.flatMap(\.addresses))
         guard let timeline = self.records.timeline, UInt64(clamping: now.milliseconds) < timeline.term &+ Self.searchTime else {
             return addresses

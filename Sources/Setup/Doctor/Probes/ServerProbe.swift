@@ -99,8 +99,7 @@ struct ServerProbe: Sendable {
                     identity: .init(answer.server), certificate: answer.certificate?.description ?? "",
                     clockOffset: middle - margin...middle + margin))
         } catch {
-            guard error.isUnsupported, let hello = error.server else { return ProbeOutcome(error.error, after: .now - began) }
-            return .unverified(.init(hello), reason: "servers before 0.2.0 answer no probes")
+            return ProbeOutcome(error.error, after: .now - began)
         }
     }
 

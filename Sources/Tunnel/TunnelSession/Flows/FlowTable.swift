@@ -6,8 +6,6 @@ package enum FlowEnd: String, Sendable, CaseIterable {
     case idle
     /// The flow was ended to make room for new ones.
     case evicted
-    /// The session resumed with a process that has no flows.
-    case unsupported
 }
 
 /// Decides which of a session's flows may begin and which end. UDP has no close, so they end when idle or to make room.

@@ -15,9 +15,6 @@ extension Session {
 
     /// Like `open`, for an OPEN whose transport is UDP. Datagrams may be sent at once.
     package mutating func openFlow(_ open: Open, now: Instant) throws(Refusal) -> StreamID {
-        guard self.isPeerCarryingFlows else {
-            throw Refusal(.other, "the other end runs a version of gotunnel without UDP; upgrade it")
-        }
         guard self.flowsSinceData < Self.flowsPerTurn, self.flows.mayOpen(source: open.source) else {
             throw Refusal(.busy, "new UDP flows come faster than the link can open them")
         }
@@ -51,12 +48,6 @@ extension Session {
 
     /// Ends some flows, as at the limit. For the driver, when it runs out of sockets.
     package mutating func evictFlows() { self.end(self.flows.victims(), .evicted) }
-
-    /// Call before `attach` with what the peer's HELLO says: after a handoff it may be another version.
-    package mutating func peerCarriesFlows(_ carriesFlows: Bool) {
-        self.isPeerCarryingFlows = carriesFlows
-        if !carriesFlows { self.end(self.flows.ids, .unsupported) }
-    }
 
     /// Whether flows are better off on another session. Half a second without a link leaves time for an ordinary resume. Called
     /// for every datagram, and mutating for the same reason as `upkeep`.

@@ -18,10 +18,10 @@ extension HandshakeError {
             "\(reason). Its certificate is issued by \(issuer); if that is a firewall, exempt this address from TLS inspection")
     }
 
-    /// Throws if the server says that it presented another certificate than the one that arrived. Version 0.1.0 does not say.
+    /// Throws if the server says that it presented another certificate than the one that arrived.
     /// The HELLO is not authenticated, so this only explains; the proofs decide.
     static func checkNoFront(before server: Hello, presented: CertificateFingerprint?) throws(HandshakeError) {
-        guard let presented, !server.tokenID.isEmpty, server.tokenID != "\(presented)" else { return }
+        guard let presented, server.tokenID != "\(presented)" else { return }
         let reason = "a front or proxy ends TLS and re-encrypts it, so the certificate is not the server's: \(Self.frontRemedy)"
         throw HandshakeError(.tls, reason, closeFrame: Close(.authenticationFailed, reason))
     }

@@ -7,6 +7,12 @@ import TunnelWire
 package protocol ClientSessionProvider: AnyObject {
     /// Finds the session that the peer wants to resume, or creates one.
     func session(for peer: AuthenticatedPeer) -> SessionDecision
+    /// The peer has proved its credential, but runs a release that is too old, and gets no session.
+    func refusedAsOutdated(_ peer: AuthenticatedPeer)
+}
+
+extension ClientSessionProvider {
+    package func refusedAsOutdated(_ peer: AuthenticatedPeer) {}
 }
 
 /// Notified of every failed handshake. Called from event loops.
@@ -111,6 +117,12 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     private func welcome(_ context: ChannelHandlerContext, _ peer: AuthenticatedPeer) throws {
+        // Only after the proof: the server must know who is refused, and a stranger must not be able to report a worker.
+        if let refusal = HandshakeError.outdated(peer.hello) {
+            let isClientSession: Bool = peer.hello.role == .client && !peer.hello.isRequestLink
+            if isClientSession, case .loop(_, _, let clients, _) = self.setup.place { clients.refusedAsOutdated(peer) }
+            throw refusal
+        }
         switch self.setup.place {
         case _ where peer.hello.isRequestLink: try self.serveRequest(of: peer, context)
         case .control(let receiver, let pace) where peer.hello.isControlLink:
@@ -153,9 +165,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     ) throws {
         guard let link = try self.becomeLink(context, welcome, secret) else { return }
         do {
-            try driver.attach(
-                link, peerReceived: hello.resume?.received ?? 0, capabilities: hello.capabilities,
-                unread: self.decoder.takeUnread())
+            try driver.attach(link, peerReceived: hello.resume?.received ?? 0, unread: self.decoder.takeUnread())
         } catch {
             // The dialer is authenticated, but the received count it claims is impossible.
             driver.end(.violation(error))

@@ -121,11 +121,12 @@ struct DialerHandshake {
         return .meet(peer)
     }
 
-    /// This end's PROOF. Call once the other end's HELLO has been accepted.
+    /// This end's PROOF. Call once the other end's HELLO has been accepted. Throws if that end is too old.
     mutating func prove() throws(HandshakeError) -> ByteBuffer {
         guard case .met(let peer, let transcript) = self.state else {
             throw .malformed(WireError(.unexpected, "PROOF requested in the wrong state"))
         }
+        if let refusal = HandshakeError.outdated(peer) { throw refusal }
         self.state = .awaitingProof(peer: peer, transcript)
         let link: [UInt8] =
             switch self.credential {

@@ -4,7 +4,7 @@ import TunnelWire
 /// What a dialer's ClientHello says about the link.
 struct DialerNames: Equatable {
     /// SNI routers on the way go by this name.
-    var serverName: String
+    private(set) var serverName: String
     var hint: LinkHint?
 
     /// - Parameters:

@@ -10,7 +10,7 @@ package struct LocalParty: Sendable {
     package var instance: WireID
     /// The cluster id in hexadecimal; empty without a cluster, or before it is bootstrapped.
     package var cluster: String
-    /// Program name and version, for display.
+    /// Program name and version.
     package var software: String
     package var timeline = TimelineGate()
 
@@ -31,12 +31,7 @@ package struct LocalParty: Sendable {
         var hello = Hello(
             role: self.role, method: method, name: self.name, installation: self.installation, instance: self.instance,
             cluster: self.cluster, nonce: nonce, tokenID: tokenID, software: self.software, resume: resume)
-        hello.capabilities =
-            capabilities | HelloCapability.routing | HelloCapability.enrolment | HelloCapability.datagrams
-            | HelloCapability.forwarding | HelloCapability.reports | HelloCapability.overlaySegments
-            | HelloCapability.ordinaryNodes | HelloCapability.lanes | HelloCapability.ipv6 | HelloCapability.pairSignals
-            | HelloCapability.usage | HelloCapability.inquiries | HelloCapability.listChanges
-        if self.role == .server { hello.capabilities |= HelloCapability.timelines | HelloCapability.packetsBothWays }
+        hello.capabilities |= capabilities
         hello.timeline = self.timeline.id
         return hello
     }
@@ -137,6 +132,17 @@ package struct HandshakeError: Error, Sendable, CustomStringConvertible {
     static func version(_ hello: Hello) -> HandshakeError {
         let offered = "\(hello.minimumVersion)...\(hello.maximumVersion)"
         let reason = "protocol \(offered) offered, \(Limits.protocolVersion) required: run the same version on both ends"
+        return HandshakeError(.version, reason, closeFrame: Close(.versionMismatch, reason))
+    }
+
+    /// Nil unless the sender runs a release that is too old to link with.
+    static func outdated(_ hello: Hello) -> HandshakeError? {
+        let required: UInt64 = HelloCapability.required(of: hello.role)
+        // A worker that accepts a direct link does not name its version.
+        let byFeatures: String? =
+            hello.capabilities & required == required
+            ? nil : Version.refusal(of: hello.name, describedAs: "a version before \(Version.oldestLinked)")
+        guard let reason = Version.refusal(of: hello.name, running: hello.software) ?? byFeatures else { return nil }
         return HandshakeError(.version, reason, closeFrame: Close(.versionMismatch, reason))
     }
 

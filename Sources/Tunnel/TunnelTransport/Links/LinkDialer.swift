@@ -33,7 +33,6 @@ package struct LinkDialer {
     /// For a resume while the session still has a link. Called once its server has answered; it must detach that link and
     /// return the received count, or return nil to keep it.
     package var takeOver: (() -> UInt64?)?
-    private let legacyPlacement = LegacyPlacement()
 
     /// - Parameter localAddress: the source address; nil lets the kernel choose.
     package init(
@@ -91,11 +90,7 @@ package struct LinkDialer {
     ) {
         var dialer: LinkDialer = self
         dialer.purpose = .lane
-        // The other end may have been downgraded in place, and would take the HELLO for a resume.
-        let vet: (Hello) -> Close? = {
-            $0.capabilities & HelloCapability.lanes != 0 ? nil : Close(.superseded, "this version has no lanes")
-        }
-        dialer.dial(host: host, port: port, ticket: ticket, vet: vet, completion: completion)
+        dialer.dial(host: host, port: port, ticket: ticket, completion: completion)
     }
 
     private func connect(
@@ -113,15 +108,10 @@ package struct LinkDialer {
             // A proxy or front makes a connection of its own before it answers.
             handshakeTimeout: max(self.handshakeLimit, self.connectTimeout), localAddress: self.localAddress,
             uplink: self.uplink, maxSegment: self.maxSegment)
-        func tryRoutes(names: DialerNames, completion: @escaping DialDriver.Completion) {
-            let driver = DialDriver(request: request, proxy: self.proxy, proxyTLS: self.tls.proxyTLS, history: self.history) {
-                self.attempt($0, over: $1, setup, names: names, completion: $2)
-            }
-            driver.run(isResume: ticket != nil, completion: completion)
+        let driver = DialDriver(request: request, proxy: self.proxy, proxyTLS: self.tls.proxyTLS, history: self.history) {
+            self.attempt($0, over: $1, setup, names: names, completion: $2)
         }
-        self.legacyPlacement.dial(
-            "\(host):\(port)", names, placementName: self.purpose.hostName(of: self.party), attempt: tryRoutes,
-            completion: completion)
+        driver.run(isResume: ticket != nil, completion: completion)
     }
 
     /// One connection and its handshake.
@@ -153,8 +143,7 @@ extension SessionDriver {
         guard dialed.received == self.received else {
             throw WireError(.impossibleCount, "\(dialed.received) bytes were announced as received, not \(self.received)")
         }
-        try self.attach(
-            dialed.link, peerReceived: dialed.welcome.received, capabilities: dialed.peer.capabilities, unread: dialed.unread)
+        try self.attach(dialed.link, peerReceived: dialed.welcome.received, unread: dialed.unread)
     }
 }
 

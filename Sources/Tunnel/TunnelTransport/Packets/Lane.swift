@@ -67,7 +67,6 @@ final class Lane {
     private func dialIfBusy(_ main: SessionDriver) {
         let now: Instant = .now
         guard self.plan.isDue(bytes: main.linkBytes, now: now), let dial = main.dialLane, let link = main.link,
-            main.peerCapabilities & HelloCapability.lanes != 0,
             self.plan.observe(bytes: main.linkBytes, roundTrip: main.session.shortestRoundTrip(), now: now)
         else { return }
         dial { [weak main, weak link] dialed in

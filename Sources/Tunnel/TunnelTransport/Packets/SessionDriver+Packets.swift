@@ -23,7 +23,6 @@ extension SessionDriver {
     package var heartbeatInterval: Duration { self.session.heartbeatInterval }
     /// The two ends of the link's connection.
     package var socketAddresses: (local: SocketAddress, remote: SocketAddress)? { self.link?.socketAddresses }
-    package var takesIPv6: Bool { self.peerCapabilities & HelloCapability.ipv6 != 0 }
 
     /// The session for a lane that the peer has dialled; nil while this one has no link.
     package func acceptLane() -> SessionDriver? { self.link == nil ? nil : self.makeLane().begin(beside: self) }
@@ -49,16 +48,8 @@ extension SessionDriver {
             return
         }
         let now: Instant = self.environment.now
-        // Without a link, the next one may lead to an older version.
-        let capabilities: UInt64 = self.link == nil ? 0 : self.peerCapabilities
         var isWritable: Bool = self.link?.isWritable ?? false
-        for packet in packets {
-            if packet.needsSplitting(for: capabilities) {
-                packet.forEachSegment { self.add($0, now: now, isWritable: &isWritable) }
-            } else {
-                self.add(packet, now: now, isWritable: &isWritable)
-            }
-        }
+        for packet in packets { self.add(packet, now: now, isWritable: &isWritable) }
         if isLast, !self.isReadingLink, !self.isPumping { self.pump() } else { self.planPump() }
     }
 

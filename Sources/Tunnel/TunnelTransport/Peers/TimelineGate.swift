@@ -8,10 +8,6 @@ package struct TimelineGate: Equatable, Sendable {
     package var id: WireID?
     /// The installations that the operator has told to follow the restore.
     package var survivors: Set<WireID> = []
-    /// The present, former and joining voters. A version before 0.6.0 names no timeline, and is recognised by its name.
-    package var members: Set<ServerName> = []
-    /// The members that have taken a former controller's name, which that one must not be admitted by.
-    package var successors: [ServerName: WireID] = [:]
 
     package init() {}
 
@@ -24,9 +20,7 @@ package struct TimelineGate: Equatable, Sendable {
     package func separates(_ peer: Hello) -> Bool {
         // A server without a cluster has nothing to lose.
         guard !peer.cluster.isEmpty, peer.timeline != self.id else { return false }
-        guard !self.awaits(peer.installation, on: peer.timeline) else { return false }
-        guard !peer.supportsTimelines, self.members.contains(peer.name) else { return true }
-        return self.successors[peer.name, default: peer.installation] != peer.installation
+        return !self.awaits(peer.installation, on: peer.timeline)
     }
 
     package func refuses(_ peer: Hello) -> Bool {

@@ -14,11 +14,6 @@ package struct RequestLink: Sendable {
         /// The handshake succeeded, and the request failed.
         package var isAuthenticated = false
 
-        /// The server runs version 0.1.0.
-        package var isUnsupported: Bool {
-            guard let server = self.server else { return false }
-            return !server.supportsEnrolment
-        }
         package var description: String { self.error.description }
     }
 
@@ -113,12 +108,11 @@ package struct RequestLink: Sendable {
         dialer.serverName = self.serverName
         dialer.connector = self.connector
         var server: Hello?
-        func vet(_ hello: Hello) -> Close? {
+        func remember(_ hello: Hello) -> Close? {
             server = hello
-            // An older server would ignore the request bit, and replace the running client's session.
-            return hello.supportsEnrolment ? nil : Close(.superseded, "the server runs version 0.1.0: upgrade it")
+            return nil
         }
-        dialer.dial(host: host, port: port, vet: vet) { completion($0.mapError { Failure(error: $0, server: server) }) }
+        dialer.dial(host: host, port: port, vet: remember) { completion($0.mapError { Failure(error: $0, server: server) }) }
     }
 
     private static func exchange(

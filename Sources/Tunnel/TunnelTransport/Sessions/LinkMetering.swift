@@ -55,7 +55,7 @@ final class LinkMetering {
         // TCP knows the queues, but only a PING sees beyond a proxy.
         let beyond: Duration = max(.zero, (driver.session.shortestRoundTrip() ?? .zero) - reading.shortestRoundTrip)
         self.history.note(own: usage, roundTrip: reading.roundTrip + beyond, now: reading.time, time: .now())
-        if driver.peerCapabilities & HelloCapability.usage != 0 { driver.send(.usage(usage)) }
+        driver.send(.usage(usage))
     }
 
     private static func reading(of driver: SessionDriver) -> LinkReading? {

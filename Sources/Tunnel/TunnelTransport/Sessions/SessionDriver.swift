@@ -71,8 +71,6 @@ package final class SessionDriver {
     package var countedStreams: Int { self.usage.streams }
     /// Payload of the datagrams queued since the last pump.
     var unpumpedDatagramBytes = 0
-    /// From the peer's HELLO on the last link. Until a thawed session has a link, the peer is assumed to have all.
-    package private(set) var peerCapabilities = UInt64.max
     var workerLists = WorkerLists()
     var peerUpgrade: PeerUpgrade = .none
     /// Dials in progress for the peer's streams. Updated by the code that starts them.
@@ -167,16 +165,14 @@ package final class SessionDriver {
     }
 
     /// Attaches a link; `unread` holds the bytes received after the handshake.
-    func attach(_ link: LinkHandler, peerReceived: UInt64, capabilities: UInt64, unread: ByteBuffer) throws(WireError) {
+    func attach(_ link: LinkHandler, peerReceived: UInt64, unread: ByteBuffer) throws(WireError) {
         guard !self.isEnded else {
             self.decline(link, peerReceived: peerReceived, Close(.unknownSession, "the session has ended"))
             return
         }
         self.detachLink()
-        self.peerCapabilities = capabilities
-        self.workerLists.linkAttached(peerCapabilities: capabilities)
+        self.workerLists.linkAttached()
         self.peerUpgrade.linkAttached(now: self.environment.now)
-        self.session.peerCarriesFlows(capabilities & HelloCapability.datagrams != 0)
         let replayedBefore = self.session.replayedBytes
         let resumesBefore = self.session.resumes
         try self.session.attach(peerReceived: peerReceived, now: self.environment.now)

@@ -39,7 +39,7 @@ package struct DialTarget: Sendable, CustomStringConvertible {
     package func forStream(_ open: Open) -> DialTarget {
         guard let version = self.proxyProtocol else { return self }
         let caller = Self.address(open.source)
-        // Version 0.1.0 does not pass on what the caller dialled.
+        // Not every OPEN says what the caller dialled.
         let destination = open.dialled.flatMap(Self.address) ?? Self.address(caller?.protocol == .inet6 ? "[::]:0" : "0.0.0.0:0")
         var target = self
         target.header = ProxyHeader(source: caller, destination: destination).encoded(version, for: open.transport)

@@ -8,18 +8,11 @@ package struct StreamListener: Sendable {
 
     private init(channel: any Channel) {
         self.channel = channel
-        guard let descriptor = channel.descriptor else { return }
+        guard let descriptor = channel.descriptor, let address = channel.localAddress, address.isLoopback else { return }
         // Accepted sockets inherit these options.
-        let length = socklen_t(MemoryLayout<CInt>.size)
-        if let address = channel.localAddress, address.isLoopback {
-            LoopbackConnection.useReno(descriptor)
-            var size = CInt(StreamOptions.receiveBuffer)
-            setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, length)
-        } else {
-            // 72 is SO_BUF_LOCK (Linux 5.14). Clear it, because a listener inherited from version 0.1.0 has a fixed buffer size.
-            var locks: CInt = 0
-            setsockopt(descriptor, SOL_SOCKET, 72, &locks, length)
-        }
+        LoopbackConnection.useReno(descriptor)
+        var size = CInt(StreamOptions.receiveBuffer)
+        setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<CInt>.size))
     }
 
     package var localAddress: SocketAddress? { self.channel.localAddress }

@@ -34,12 +34,6 @@ package struct Packet: Sendable, Equatable {
     /// Whether it holds several TCP segments inside a UDP overlay. See `OverlaySegments`.
     package var hasOverlaySegments: Bool { self.segmentation.isOverlay }
 
-    /// Whether it has to be split for a peer with these capabilities.
-    package func needsSplitting(for capabilities: UInt64) -> Bool {
-        let needed: UInt64 = self.segmentation == .overlay() ? HelloCapability.overlaySegments : HelloCapability.ipv6
-        return self.hasOverlaySegments && capabilities & needed == 0
-    }
-
     package var frameLength: Int { Limits.frameHeader + self.payload.readableBytes }
 
     package func writeFrame(into buffer: inout ByteBuffer) {
