@@ -8,15 +8,6 @@ from tunnelkit.commands import attempt, run
 
 from support import ROOT
 
-# The pages of docs/ that the messages, units and files of 0.1.0 to 0.7.0 name, with the sections that they name.
-RELEASED_PAGES = {
-    "backup.md": ["A reverted snapshot", "A split cluster"], "cluster-maintenance.md": ["Recover from a lost majority"],
-    "configuration.md": [], "containers.md": [], "credentials.md": ["After a controller was compromised"],
-    "egress-selector.md": ["Without kubeadm"], "etcd.md": ["Lost data"], "hosts.md": [], "install.md": [],
-    "kubernetes.md": ["Choose a mode", "Interception", "Without kubeadm"], "node-network.md": ["Ordinary Nodes", "Removal"],
-    "operations.md": [], "pod-network.md": ["Troubleshooting"], "ports.md": [], "systemd.md": ["Ports below 1024"], "tls.md": [],
-}
-
 
 @pytest.mark.parametrize(("link", "problem"), [
     ("b.md#11-use-join", None), ("b.md#again-1", None), ("#own", None), ("https://example.com/c.md", None),
@@ -34,12 +25,11 @@ def test_a_link_needs_its_file_and_heading(directory, link, problem):
 @pytest.mark.parametrize(("mention", "problem"), [
     (r'"see \"Use it\" in docs/tasks/b.md"', None), ("Documentation=file:@DOCDIR@/docs/tasks/b.md#use-it", None),
     ("# docs/c.md has more", "no such file"), ("docs/tasks/b.md#other", "no such heading"),
-    (r'"see \"Other\" in /usr/share/doc/gotunnel/docs/tasks/b.md"', "no such heading"), ("docs/b.md", "that page has moved"),
+    (r'"see \"Other\" in /usr/share/doc/gotunnel/docs/tasks/b.md"', "no such heading"),
 ])
 def test_a_mention_in_another_file_needs_its_page_and_heading(directory, mention, problem):
     (directory / "docs/tasks").mkdir(parents=True)
     (directory / "docs/tasks/b.md").write_text("# Use it\n")
-    (directory / "docs/b.md").write_text("<!-- moved -->\n# Use it\n")
     (directory / "source").write_text(mention)
     result = attempt(ROOT / "scripts/check-links", "source", cwd=directory)
     assert result.returncode == bool(problem)
@@ -62,17 +52,8 @@ def test_a_message_names_a_page_by_its_path():
     assert [file.name for file in sources if re.search(r"(?<![\w/-])[a-z-]+\.md\b", file.read_text())] == []
 
 
-@pytest.mark.parametrize(("page", "headings"), RELEASED_PAGES.items())
-def test_a_path_that_a_release_names_still_leads_to_its_section(page, headings):
-    old = ROOT / "docs" / page
-    targets = [old.parent / link for link in re.findall(r"\]\(([^)#]+)", old.read_text())]
-    text = "".join(file.read_text() for file in (old, *targets))
-    assert targets
-    assert [heading for heading in headings if f"# {heading}\n" not in text] == []
-
-
 def test_the_index_lists_every_page():
     docs = ROOT / "docs"
     listed = {docs / link for link in re.findall(r"\]\(([^)#]+)", (docs / "README.md").read_text())}
-    pages = {page for page in docs.rglob("*.md") if page.parent != docs or page.name not in (*RELEASED_PAGES, "README.md")}
+    pages = set(docs.rglob("*.md")) - {docs / "README.md"}
     assert pages - listed == set()
