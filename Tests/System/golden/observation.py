@@ -88,6 +88,12 @@ def settled_status(cluster, name):
     return None if "waiting" in status else status
 
 
+def settled_series(cluster, name):
+    """A worker that has just been upgraded may count as missing for a moment, which another run might not see."""
+    found = series(cluster.admin(name).get("/metrics")[1])
+    return None if "# TYPE gotunnel_client_missing gauge" in found else found
+
+
 def observe(cluster):
     """What the programs write, by the name of its golden file."""
     streams = start(cluster)
@@ -104,11 +110,13 @@ def observe(cluster):
     files = {}
     for role, name in ("client", CLIENT), ("server", SERVER):
         cluster.ctl(name, "reload")
-        files[f"{role}-metrics.txt"] = lines(series(cluster.admin(name).get("/metrics")[1]))
+        files[f"{role}-metrics.txt"] = lines(wait_for("no worker is missing", partial(settled_series, cluster, name)))
         files[f"{role}.handoff"] = capture_handoff(cluster, name, f"gotunnel-{role}")
         cluster.wait("the links are back", lambda: cluster.links(CLIENT) and len(cluster.get(SERVER, "/v1/peers")) == 2)
         documents[f"{role}-status"] = wait_for(f"{name} waits for no leader", partial(settled_status, cluster, name))
-    files |= {f"admin/{name}.json": json.dumps(document, indent=1).encode() + b"\n" for name, document in documents.items()}
+    for name, document in documents.items():
+        # A recording names no directory of the machine that has made it.
+        files[f"admin/{name}.json"] = json.dumps(document, indent=1).replace(str(directory), "/etc/gotunnel").encode() + b"\n"
     for path in f"{SERVER}/cluster.state", f"{SERVER}/installation-id", f"{CLIENT}/servers.json":
         files[Path(path).name] = (directory / path).read_bytes()
 

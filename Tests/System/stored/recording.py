@@ -24,6 +24,7 @@ PATHS = MACHINES / "paths"
 DUAL_STACK = MACHINES / "dual-stack"
 OFFICE = MACHINES / "office"
 RESTORED = MACHINES / "restored"
+CLOUD = MACHINES / "cloud"
 RECORDINGS = sorted(GOLDEN.glob("*/machines"))
 HOST_NAME = "vm"
 """`join` stores it, and `leave` takes a machine with another for a clone."""
@@ -36,6 +37,7 @@ FIXED = f"{{name: fixed, {TARGET}, remote_port: {FIXED_PORT}}}"
 UDP = f"{{name: udp, {TARGET}, remote_port: {UDP_PORT}, protocol: udp}}"
 NODE_LAN = {"n1": "198.51.100.1", "n2": "198.51.100.2", "n-worker": "198.51.100.3"}
 FORWARD_PORT = 2022
+NODE = kubeapi.node("node", "192.0.2.7")
 
 
 def recordings_with(name):
@@ -73,11 +75,13 @@ class Recording:
         self.commands[machine.name] = list(command)
         machine.set_up(*command)
 
-    def start_apiserver(self):
+    def start_apiserver(self, nodes=(NODE,)):
         api = kubeapi.FakeAPI(API_PORT, MACHINES / "api.crt", MACHINES / "api.key", "token")
-        api.put(kubeapi.NODES, kubeapi.node("node", "192.0.2.7"))
+        for node in nodes:
+            api.put(kubeapi.NODES, node)
         api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
         api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", ["192.0.2.10"], API_PORT))
+        return api
 
     def connect_nodes(self):
         """The machines of the node network each need a network namespace, for their device."""

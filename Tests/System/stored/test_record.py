@@ -12,10 +12,11 @@ from tunnelkit.commands import run
 from tunnelkit.network import LOOPBACK, make_certificate
 
 from clusters.office import INTERNAL, NAS, PUBLIC, allow, set_up
-from support import GOLDEN
+from paths.test_pod_ports import host_network_pod, own_cgroups
+from support import GOLDEN, ROOT
 from support.processes import version_of
 
-from . import office, restored
+from . import cloud, office, restored
 from .dual_stack import ALLOWED_PORT, BACKUP, LATE, MEMBERS, DualStack
 from .recording import (
     API_PORT,
@@ -25,6 +26,7 @@ from .recording import (
     FIXED,
     FORWARD_PORT,
     MACHINES,
+    NODE,
     NODE_LAN,
     PATHS,
     PROXY_PORT,
@@ -63,13 +65,15 @@ def record_cluster(site):
 
     # Machines that join a server with a kubeconfig are set up for Kubernetes.
     make_certificate(MACHINES, "api")
-    site.start_apiserver()
+    # A new worker is refused the name of an existing Node.
+    api = site.start_apiserver(nodes=())
     write_kubeconfig(c1)
     c1.configuration.write_text(c1.configuration.read_text().replace("bind: 127.0.0.1", "bind: 127.0.0.2"))
     c1.configure("kubernetes: {kubeconfig: $CREDENTIALS_DIRECTORY/secret_kubeconfig}")
     c1.wait("c1 leads again", lambda: c1.ctl("status")["leader"])
     site.set_up(site.c2, "join", c1.invite("--controller"), *listening_at(17002))
     site.set_up(site.node, "join", c1.invite("node"))
+    api.put(kubeapi.NODES, NODE)
     site.exposer.configure(f"exposures: [{DYNAMIC}, {FIXED}, {UDP}]")
     facts = {
         "dynamic_port": dynamic_port(c1, site.exposer),
@@ -225,6 +229,30 @@ def record_restored(site):
     return facts
 
 
+def record_cloud(site):
+    world = cloud.Cloud(site.programs, site.children)
+    world.set_up()
+    world.wait_until_listed_host_answers()
+    world.wait("w1 has stored its pods' range", lambda: world.stored("w1")["podCIDRs"] == [cloud.POD_RANGE])
+    # A worker inherits its LANs from a file that lacks the key.
+    world["w1"].stop()
+    earlier = world.stored("w1")
+    del earlier["inheritedLANs"]
+    world.node_file("w1").write_text(json.dumps(earlier))
+    world["w1"].start()
+    world.wait("w1 has stored its LAN", lambda: world.stored("w1").get("inheritedLANs") == [cloud.LAN])
+    world.wait_until_camera_is_admitted()
+
+    world.put_node(cloud.STRAY_NODE, cloud.HOME_ADDRESS)
+    learned = {"neighbours": [cloud.INTERNAL["c2"]], "podPorts": [cloud.POD_PORT], "strayNodes": {cloud.HOME_ADDRESS: "w1"}}
+    with own_cgroups(), host_network_pod(world, "c1", cloud.POD_PORT):
+        world.wait(f"c1 has stored {learned}", lambda: learned.items() <= world.stored("c1").items())
+    site.children.stop_together(["w1", *cloud.INTERNAL])
+    assert world.agent_drop_in.exists()
+    world.installed_program.unlink()
+    remove_stand_ins(world)
+
+
 def remove_stand_ins(world):
     """Each test makes them again. The next world needs the names of the namespaces."""
     for file in "hosts", "kubectl", "admin.yaml", "settings.yaml":
@@ -242,6 +270,7 @@ def test_record(site, set_clock):
     facts["dual_stack"] = record_dual_stack(site)
     facts["office"] = record_office(site)
     facts["restored"] = record_restored(site)
+    record_cloud(site)
     site.children.stop_all()
     assert int(run("date", "+%s")) < CHECKED_AT, "the tests would start before the recording has ended"
     # git keeps neither modes nor empty directories.
@@ -253,5 +282,7 @@ def test_record(site, set_clock):
     for path in filter(Path.is_file, paths):
         copy = target / path.relative_to(MACHINES)
         copy.parent.mkdir(parents=True, exist_ok=True)
-        copy.write_bytes(path.read_bytes())
+        content = path.read_bytes()
+        assert not any(bytes(own) in content for own in (site.programs, ROOT)), f"{path} names a directory of this machine"
+        copy.write_bytes(content)
     (target / "facts.json").write_text(json.dumps(facts, indent=1) + "\n")

@@ -15,7 +15,7 @@ from .processes import temporary_directory, version_of
 
 COMMITS = {
     "0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9", "0.5.0": "749bea89", "0.6.0": "724bb270",
-    "0.7.0": "048d2d69"}
+    "0.7.0": "048d2d69", "0.8.0": "0373e880"}
 LATEST = list(COMMITS)[-1]
 
 BUILDS = ROOT / ".build-compat"
