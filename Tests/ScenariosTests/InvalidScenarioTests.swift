@@ -195,12 +195,15 @@ import Testing
             "title: A\nwithout: [clean]\nexpectations: {failed_new: 0}",
             "made.yaml:2: without[0]: expected one of no_harm, one_leader_per_term, all_alive, clean_logs, streams_go_on"
         ),
+        ("title: A\nstage: {}\nexpectations: {failed_new: 0}", "made.yaml:2: stage: unknown key"),
         (
-            "title: A\nstage: {}\ntopology: {}\nexpectations: {failed_new: 0}",
-            "made.yaml:2: stage: it is another name for topology"
+            "title: A\ntopology: {round_trip: 40ms}\nexpectations: {failed_new: 0}",
+            "made.yaml:2: topology.round_trip: a delay needs"
         ),
-        ("title: A\nstage: {round_trip: 40ms}\npromises: {failed_new: 0}", "made.yaml:2: stage.round_trip: a delay needs"),
-        ("title: A\npromises: {slowest_new: 300ms}", "made.yaml:2: promises.slowest_new: it does not cover failed requests"),
+        (
+            "title: A\nexpectations: {slowest_new: 300ms}",
+            "made.yaml:2: expectations.slowest_new: it does not cover failed requests"
+        ),
         (
             "title: A\nexpectations: {affected_streams: survive}",
             "made.yaml:2: expectations.affected_streams: the scenario has no"

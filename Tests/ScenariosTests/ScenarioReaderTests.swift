@@ -100,12 +100,4 @@ import Testing
         scenario.expectations = [.failed(.kubectl, .atMost(7))]
         #expect(scenario.withKubectl() == scenario)
     }
-
-    @Test("stage, promises and patience mean the same as topology, expectations and timeout")
-    func olderSpellings() throws {
-        let older = try self.read("title: A\nstage: {servers: 5}\ntraffic: {patience: 3s}\npromises: {failed_new: 1}")
-        #expect(try older == self.read("title: A\ntopology: {servers: 5}\ntraffic: {timeout: 3s}\nexpectations: {failed_new: 1}"))
-        #expect(
-            older.topology.servers == 5 && older.traffic.timeout == 3 && older.expectations.first == .failed(.new, .atMost(1)))
-    }
 }

@@ -37,7 +37,6 @@ struct RunningClusterReaderTests {
         #expect(cluster.probe?.direct?.description == "http://[::1]:80/")
         #expect(cluster.probe?.every == .milliseconds(50))
         #expect(cluster.probe?.timeout == .seconds(5))
-        #expect(try RunningClusterReader.read(Self.good.replacing("timeout", with: "patience"), file: "c.yaml") == cluster)
     }
 
     struct Wrong: Sendable, CustomTestStringConvertible {

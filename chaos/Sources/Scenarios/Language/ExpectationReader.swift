@@ -5,7 +5,7 @@ import Workloads
 enum ExpectationReader {
     /// The scenario's own expectations, followed by the default ones that it does not opt out of.
     static func read(_ section: Section) -> [Expectation] {
-        let key = section.spelling("expectations", formerly: "promises")
+        let key = "expectations"
         let expectations = section.section(key)
         let own = expectations.map { self.expectations($0) } ?? []
         if expectations?.keys.isEmpty ?? !section.has(key) {

@@ -1,16 +1,5 @@
 import Settings
 
-extension Section {
-    /// The spelling of a renamed key that this section uses. Both are valid, but not together.
-    func spelling(_ key: String, formerly old: String) -> String {
-        guard self.has(old) else { return key }
-        guard self.has(key) else { return old }
-        _ = self.node(old)
-        self.report.problem(self.line(of: old), self.keyPath(old), "it is another name for \(key)", "remove one of the two")
-        return key
-    }
-}
-
 extension Rule where Value == String {
     /// A line of text.
     static let line = Rule("a line of text", example: "The leader is killed every 5 s") { text in

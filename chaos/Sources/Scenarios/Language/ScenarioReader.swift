@@ -57,8 +57,7 @@ package enum ScenarioReader {
         if !section.has("title") {
             section.report.problem(1, "title", "a scenario needs a title", "write title: what it tests")
         }
-        let topologyKey = section.spelling("topology", formerly: "stage")
-        if let topology = section.section(topologyKey) { scenario.topology = TopologyReader.read(topology) }
+        if let topology = section.section("topology") { scenario.topology = TopologyReader.read(topology) }
         if let traffic = section.section("traffic") { scenario.traffic = TrafficReader.read(traffic) }
         scenario.streams = section.section("streams").map(StreamProfile.init)
         scenario.duration = section.value("duration", .time) ?? scenario.duration

@@ -7,10 +7,6 @@ struct ScenarioValidator {
     let file: Section
 
     private var report: Report { self.file.report }
-    // Problems quote the spelling that the file uses.
-    private var topologyKey: String { self.file.has("stage") ? "stage" : "topology" }
-    private var expectationsKey: String { self.file.has("promises") ? "promises" : "expectations" }
-
     private var topology: TopologySpec { self.scenario.topology }
 
     /// - Parameter places: the key path of each fault, such as `faults[1]`.
@@ -27,32 +23,32 @@ struct ScenarioValidator {
     private func checkTopology() {
         if self.topology.isSupervised, self.topology.network != .loopback {
             self.problem(
-                self.topologyKey, "supervised", "systemd services run on loopback only",
+                "topology", "supervised", "systemd services run on loopback only",
                 "write network: loopback, or supervised: false")
         }
         if self.topology.roundTrip > .zero, self.topology.network != .namespaces {
-            self.problem(self.topologyKey, "round_trip", "a delay needs network namespaces", "write network: namespaces")
+            self.problem("topology", "round_trip", "a delay needs network namespaces", "write network: namespaces")
         }
         if self.topology.apiserverDelay != nil, self.topology.network != .namespaces {
-            self.problem(self.topologyKey, "apiserver_delay", "a delay needs network namespaces", "write network: namespaces")
+            self.problem("topology", "apiserver_delay", "a delay needs network namespaces", "write network: namespaces")
         }
         if self.topology.isProxied, self.topology.network != .loopback {
             let key = self.topology.isBalanced ? "balanced" : "proxied"
-            self.problem(self.topologyKey, key, "proxies run on loopback only", "write network: loopback, or \(key): false")
+            self.problem("topology", key, "proxies run on loopback only", "write network: loopback, or \(key): false")
         }
         if self.topology.engine == .etcd, self.topology.network != .loopback || self.topology.isSupervised {
             self.problem(
-                self.topologyKey, "engine", "etcd runs on loopback only, and not under systemd",
+                "topology", "engine", "etcd runs on loopback only, and not under systemd",
                 "write network: loopback and supervised: false")
         }
         if self.topology.engine == .etcd, self.topology.servers == 1 {
-            self.problem(self.topologyKey, "engine", "a single server has no cluster engine", "write servers: 2")
+            self.problem("topology", "engine", "a single server has no cluster engine", "write servers: 2")
         }
         if self.scenario.streams?.route == .twoServers, min(self.topology.servers, self.topology.links) < 2 {
             self.problem("streams", "via", "two_servers needs two servers and two links", "write via: forward_and_mapped")
         }
         if self.topology.fleet > 0, self.topology.network != .loopback {
-            self.problem(self.topologyKey, "fleet", "a fleet runs on loopback only", "write network: loopback, or fleet: 0")
+            self.problem("topology", "fleet", "a fleet runs on loopback only", "write network: loopback, or fleet: 0")
         }
     }
 
@@ -61,7 +57,7 @@ struct ScenarioValidator {
         let replaced = (timed + Schedule.sequence(self.scenario, seed: 0)).count { $0.plan.action == .replaceVoter }
         if self.topology.spares > 0, replaced > self.topology.spares {
             self.problem(
-                self.topologyKey, "spares", "\(replaced) voters are replaced, but spares is \(self.topology.spares)",
+                "topology", "spares", "\(replaced) voters are replaced, but spares is \(self.topology.spares)",
                 "write spares: \(replaced), or replace fewer")
         }
     }
@@ -87,29 +83,29 @@ struct ScenarioValidator {
             self.needsFailed(kind, expectation)
         case .slowestOverMedian: self.needsFailed(.new, expectation)
         case .affectedStreams where self.scenario.streams == nil:
-            self.problem(self.expectationsKey, expectation.key, "the scenario has no streams", "write streams: {count: 100}")
+            self.problem("expectations", expectation.key, "the scenario has no streams", "write streams: {count: 100}")
         case .handoff where self.scenario.streams?.finish != .atEnd:
             self.problem(
-                self.expectationsKey, expectation.key, "it needs streams that finish at the end",
+                "expectations", expectation.key, "it needs streams that finish at the end",
                 "write streams: {finish_at_end: true}")
         case .dialHedges where self.topology.apiserverDelay == nil:
             self.problem(
-                self.expectationsKey, expectation.key, "it needs slow apiservers", "write topology: {apiserver_delay: 500ms}")
+                "expectations", expectation.key, "it needs slow apiservers", "write topology: {apiserver_delay: 500ms}")
         case .broken(.inFlight):
-            self.problem(self.expectationsKey, expectation.key, "in_flight applies to requests only", "write broken: 2 per fault")
+            self.problem("expectations", expectation.key, "in_flight applies to requests only", "write broken: 2 per fault")
         case .longestSilence, .recovered: self.needs(self.isAsked(.new) || self.isAsked(.get), "short requests", expectation)
         case .latestEvent: self.needs(traffic.watches > 0, "watches", expectation)
         case .broken: self.needs(traffic.watches + traffic.execs + traffic.mapped > 0, "long streams", expectation)
         case .newPorts: self.needs(traffic.newPorts > 0, "new_ports", expectation)
         case .outageReported where self.topology.engine != .etcd:
-            self.problem(self.expectationsKey, expectation.key, "this topology has no etcd", "write topology: {engine: etcd}")
+            self.problem("expectations", expectation.key, "this topology has no etcd", "write topology: {engine: etcd}")
         case .leaderless where self.topology.servers == 1, .noFalseDeath where self.topology.servers == 1:
             self.problem(
-                self.expectationsKey, expectation.key, "a single server has no leader and no peers",
+                "expectations", expectation.key, "a single server has no leader and no peers",
                 "write topology: {servers: 3}")
         case .restartedWithin where !self.topology.isSupervised:
             self.problem(
-                self.expectationsKey, expectation.key, "only systemd restarts a process on its own",
+                "expectations", expectation.key, "only systemd restarts a process on its own",
                 "write topology: {supervised: true}")
         default: break
         }
@@ -128,7 +124,7 @@ struct ScenarioValidator {
     private func needs(_ isThere: Bool, _ what: String, _ expectation: Expectation) {
         guard !isThere else { return }
         self.problem(
-            self.expectationsKey, expectation.key, "this traffic has no \(what)", "change traffic, or remove the expectation")
+            "expectations", expectation.key, "this traffic has no \(what)", "change traffic, or remove the expectation")
     }
 
     /// Latency covers successful requests only, so without a failure budget a run of failures would pass.
@@ -136,7 +132,7 @@ struct ScenarioValidator {
         let isCounted = self.scenario.expectations.contains { if case .failed(kind, _) = $0 { true } else { false } }
         guard !isCounted else { return }
         self.problem(
-            self.expectationsKey, expectation.key, "it does not cover failed requests",
+            "expectations", expectation.key, "it does not cover failed requests",
             "write failed_\(kind.rawValue): 0 beside it")
     }
 

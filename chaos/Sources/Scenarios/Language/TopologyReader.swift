@@ -49,8 +49,7 @@ enum TrafficReader {
         traffic.listBytes = section.value("list_bytes", .size(1...(64 << 20), example: "2MiB")) ?? traffic.listBytes
         traffic.uploads = section.value("uploads", .decimal(0...100, example: "0.5")) ?? traffic.uploads
         traffic.uploadBytes = section.value("upload_bytes", .size(1...(16 << 20), example: "1MiB")) ?? traffic.uploadBytes
-        let timeoutKey = section.spelling("timeout", formerly: "patience")
-        if let timeout = section.value(timeoutKey, .duration(.milliseconds(100)...(.seconds(600)), example: "10s")) {
+        if let timeout = section.value("timeout", .duration(.milliseconds(100)...(.seconds(600)), example: "10s")) {
             traffic.timeout = timeout.inSeconds
         }
         traffic.mapped = section.value("mapped", .number(0...100, example: "2")) ?? traffic.mapped

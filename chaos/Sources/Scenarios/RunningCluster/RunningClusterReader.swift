@@ -109,8 +109,7 @@ package enum RunningClusterReader {
         defer { entry.finish() }
         let direct = entry.value("direct", .probeAddress)
         let every = entry.value("every", .duration(.milliseconds(10) ... .seconds(60), example: "100ms"))
-        let timeout = entry.value(
-            entry.spelling("timeout", formerly: "patience"), .duration(.milliseconds(100) ... .seconds(60), example: "10s"))
+        let timeout = entry.value("timeout", .duration(.milliseconds(100) ... .seconds(60), example: "10s"))
         guard let url = self.required("url", .probeAddress, of: entry) else { return nil }
         return ProbePlan(url: url, direct: direct, every: every ?? .milliseconds(100), timeout: timeout ?? .seconds(10))
     }
