@@ -26,14 +26,15 @@ import Workloads
         }
         let history = try #require(results["evidence"] as? [String: Any])
         #expect(has(results, "scenario seed durationSeconds date command machine verdicts evidence"))
-        #expect(has(results["verdicts"], "promise outcome measured details"))
+        #expect(has(results["verdicts"], "expectation outcome measured details"))
         #expect((results["verdicts"] as? [[String: Any]])?.map { $0["outcome"] as? String } == ["held", "void"])
-        #expect(has(history, "began healed ended faults skipped observations control dropped views claims verdicts lives usage"))
-        #expect(has(history["logTroubles"], "process line") && has(history["agreement"], "after differences"))
+        #expect(has(history, "began healed ended faults skipped observations control dropped views claims lives usage"))
+        #expect(has(history["logErrors"], "process line") && has(history["agreement"], "after differences"))
         #expect(has(history["faults"], "number action victims others began there ended"))
-        #expect(has(history["observations"], "t who kind http what took") && has(history["verdicts"], "t server peer"))
+        #expect(has(history["observations"], "t who kind http what took") && has(history["deathReports"], "t server peer"))
         #expect(
-            has(history["lives"], "name pid started ended end wasMeant") && has(history["usage"], "t name memory openFiles cpu"))
+            has(history["lives"], "name pid started ended end wasExpected")
+                && has(history["usage"], "t name memory openFiles cpu"))
     }
 
     @Test func logsYieldClaimsDeathsAndErrors() {

@@ -221,7 +221,7 @@ import Testing
     @Test func aPlanKeepsItsKeys() throws {
         let traffic =
             #"{"new":1,"get":2,"watches":3,"eventInterval":4,"execs":5,"lists":6,"listBytes":7,"uploads":8,"#
-            + #""uploadBytes":9,"patience":11,"mapped":12}"#
+            + #""uploadBytes":9,"timeout":11,"mapped":12}"#
         let json = #"{"who":"w","mapped":[],"streamsPerMapped":1,"traffic":\#(traffic)}"#
         #expect(try JSONDecoder().decode(LoadPlan.self, from: Data(json.utf8)).traffic.timeout == 11)
     }

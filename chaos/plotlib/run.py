@@ -61,20 +61,20 @@ class Run:
 
     @property
     def broken(self):
-        return [verdict["promise"] for verdict in self.verdicts if verdict["outcome"] == "broken"]
+        return [verdict["expectation"] for verdict in self.verdicts if verdict["outcome"] == "broken"]
 
     @property
     def void(self):
-        return [verdict["promise"] for verdict in self.verdicts if verdict["outcome"] == "void"]
+        return [verdict["expectation"] for verdict in self.verdicts if verdict["outcome"] == "void"]
 
     def limits(self, prefix):
         """The times that promises such as slowest_new give, with their text."""
         found = []
         for verdict in self.verdicts:
-            key, _, value = verdict["promise"].partition(": ")
+            key, _, value = verdict["expectation"].partition(": ")
             limit = seconds_of(value)
             if limit is not None and key.startswith(prefix):
-                found.append((verdict["promise"], limit, verdict["outcome"]))
+                found.append((verdict["expectation"], limit, verdict["outcome"]))
         return found
 
     # ---- who led ----

@@ -137,7 +137,7 @@ struct SuiteTests {
         var outcome = ClusterOutcome(name: "leader", title: "", folder: "")
         outcome.check(Timings("row", [.init(took: 1, control: 1)], limit: 500))
         outcome.record("fact", 1, "s")
-        #expect(try self.keys(outcome) == "broken facts folder name rows seconds title")
+        #expect(try self.keys(outcome) == "facts failures folder name rows seconds title")
         #expect(try self.keys(outcome, at: "facts") == "title unit value")
         #expect(
             try self.keys(outcome, at: "rows")
@@ -153,9 +153,9 @@ struct SuiteTests {
         #expect(outcome.rounds.map(\.longestStallMs) == [250] && outcome.rounds.map(\.openStreams) == [10])
         #expect(
             try self.keys(outcome) == """
-                broken bytes carrier ends failed_requests failures far_ends harms late_requests limit longest_bulk_stall_ms \
-                longest_stall_ms median_request_ms not_judged pace_ms refused_requests requests rounds seed slowest_control_ms \
-                slowest_request_ms streams who
+                bytes carrier ends failed_requests failures far_ends harms inconclusive late_requests limit \
+                longest_bulk_stall_ms longest_stall_ms median_request_ms pace_ms refused_requests request_errors requests rounds \
+                seed slowest_control_ms slowest_request_ms streams who
                 """)
         #expect(
             try self.keys(outcome, at: "rounds") == """

@@ -22,11 +22,6 @@ package struct Verdict: Codable, Sendable, Equatable {
         self.measured = measured
         self.details = details
     }
-
-    private enum CodingKeys: String, CodingKey {
-        case expectation = "promise"
-        case outcome, measured, details
-    }
 }
 
 extension Verdict {

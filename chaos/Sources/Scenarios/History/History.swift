@@ -39,13 +39,6 @@ package struct History: Codable, Sendable, Equatable {
         self.healed = healed
         self.ended = ended
     }
-
-    private enum CodingKeys: String, CodingKey {
-        case began, healed, ended, faults, skipped, observations, control, dropped, views, claims, lives, usage, agreement
-        case suspicions, leaderChanges, streams, stalls, backends, hedges, portRequests
-        case deathReports = "verdicts"
-        case logErrors = "logTroubles"
-    }
 }
 
 /// An injected fault.

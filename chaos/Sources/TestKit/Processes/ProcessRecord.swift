@@ -9,11 +9,6 @@ package struct ProcessRecord: Codable, Sendable, Equatable {
     /// Whether the test caused the exit.
     package var wasExpected: Bool
 
-    private enum CodingKeys: String, CodingKey {
-        case name, pid, started, ended, end
-        case wasExpected = "wasMeant"
-    }
-
     package init(name: String, pid: Int32, started: Double, ended: Double? = nil, end: String? = nil, wasExpected: Bool = false) {
         self.name = name
         self.pid = pid

@@ -43,7 +43,6 @@ package struct TrafficProfile: Sendable, Equatable, Codable {
     package init() {}
 
     private enum CodingKeys: String, CodingKey {
-        case new, get, watches, eventInterval, execs, lists, listBytes, uploads, uploadBytes, mapped
-        case timeout = "patience"
+        case new, get, watches, eventInterval, execs, lists, listBytes, uploads, uploadBytes, timeout, mapped
     }
 }

@@ -18,8 +18,7 @@ struct ClusterOutcome: ExperimentOutcome {
     var seconds = 0.0
 
     private enum CodingKeys: String, CodingKey {
-        case name, title, folder, rows, facts, seconds
-        case failures = "broken"
+        case name, title, folder, rows, facts, failures, seconds
     }
 
     init(name: String, title: String, folder: String) { (self.name, self.title, self.folder) = (name, title, folder) }

@@ -76,14 +76,6 @@ struct UpgradeOutcome: ExperimentOutcome {
     let failures: [String]
     let inconclusive: [String]
 
-    private enum CodingKeys: String, CodingKey {
-        case carrier, who, seed, limit, rounds, streams, ends, harms, bytes, farEnds, paceMs, longestStallMs, longestBulkStallMs
-        case requests, failedRequests, refusedRequests, lateRequests, medianRequestMs, slowestRequestMs, slowestControlMs
-        case requestErrors = "failures"
-        case failures = "broken"
-        case inconclusive = "notJudged"
-    }
-
     init(_ plan: UpgradePlan, _ result: ChaosOutcome) {
         let (run, streams) = (result.analysis, result.history.streams)
         (self.carrier, self.who, self.seed, self.limit) = (plan.method, plan.program, plan.seed, plan.capacity)
