@@ -25,7 +25,7 @@ release_build = scripts/setup build $(cross) $(1) && scripts/build $(cross:%=--%
 # The installed daemons are symbolic links to gotunnelctl.
 packaged := gotunnelctl gotunnel-chaos
 
-.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes test-conformance bench microbench profile hot-functions continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release repository deb-upgrade
+.PHONY: help setup build demo demo-kubernetes test test-all test-compat test-platforms test-kubernetes test-conformance bench microbench profile continuity cluster chaos chaos-long chaos-mutants simulate simulate-long mutants test-systemd upgrade lint clean install uninstall packages deb tarball image release repository deb-upgrade
 
 help:  ## lists the targets (this text)
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -92,9 +92,6 @@ profile:  ## profiles client and server under each load (needs root)
 	@$(call release_build,bench profile)
 	@bench/profile
 
-hot-functions:
-	@echo "hot-functions: no longer needed: the programs are linked without a symbol order"
-
 continuity:  ## removes servers under traffic and checks what clients notice (CONTINUITY="--only kill ...")
 	@$(call release_build,continuity)
 	@bin/gotunnel-chaos continuity $(CONTINUITY)
@@ -143,7 +140,7 @@ packages:  ## makes the Debian packages for controllers and workers in ./dist (V
 	@$(call release_build,deb,gotunnelctl)
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb server client
 
-deb:  ## makes those, the chaos harness's package, and the package that upgrades 0.1.0
+deb:  ## makes those, and the chaos harness's package
 	@$(call release_build,deb,$(packaged))
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb
 

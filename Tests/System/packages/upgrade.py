@@ -12,7 +12,7 @@ from support.sandbox import systemd_sandbox
 
 SERVICES = SERVER, CLIENT, _ = "gotunnel-server.service", "gotunnel-client.service", "gotunnel-client@second.service"
 SOCKETS = "gotunnel-server.socket", "gotunnel-server-admin.socket"
-PACKAGES = "gotunnel-server", "gotunnel-client", "gotunnel-chaos", "gotunnel-common", "gotunnel"
+PACKAGES = "gotunnel-server", "gotunnel-client", "gotunnel-chaos", "gotunnel-common"
 ECHO_PORT, ENTRANCES = 7001, (7002, 7003, 20001)
 TOKEN = "token_file: $CREDENTIALS_DIRECTORY/secret_token"
 CONFIGURATIONS = {
@@ -99,8 +99,6 @@ def check_upgrade(sandbox, install, version):
     install()
     if version:
         assert sandbox.run("dpkg-query", "-W", "-f", "${Version}\n", "gotunnel-server") == version
-        # Either the transitional package, or what is left of the single package of 0.1.0.
-        sandbox.run("dpkg", "--purge", "gotunnel")
     assert kept_files(sandbox) == files
     assert outdated(sandbox) == []
     assert show(sandbox, "MainPID") == processes
