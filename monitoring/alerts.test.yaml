@@ -101,6 +101,7 @@ tests:
     input_series:
       - {series: 'gotunnel_handshake_failures_total{job="a",instance="c1",reason="authentication"}', values: 0x9 1+1x20}
       - {series: 'gotunnel_handshake_failures_total{job="a",instance="c1",reason="tls"}', values: 0+9x30}
+      - {series: 'gotunnel_handshake_failures_total{job="a",instance="c2",reason="version"}', values: 0x9 1+1x20}
     alert_rule_test:
       - {eval_time: 15m, alertname: GotunnelClientsRefused}
       - eval_time: 16m
@@ -108,6 +109,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: a, instance: c1, severity: warning}
             exp_annotations: {summary: "c1 keeps refusing a client"}
+          - exp_labels: {job: a, instance: c2, severity: warning}
+            exp_annotations: {summary: "c2 keeps refusing a client"}
   - interval: 1m
     input_series:
       - {series: 'gotunnel_protocol_violations_total{job="a",instance="c1",kind="malformed"}', values: 0x9 1x20}

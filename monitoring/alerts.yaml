@@ -57,7 +57,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} reset connections because a session ended"}
       - alert: GotunnelClientsRefused
-        expr: sum by (job, instance) (increase(gotunnel_handshake_failures_total{reason=~"authentication|forbidden"}[5m])) > 0
+        expr: sum by (job, instance) (increase(gotunnel_handshake_failures_total{reason=~"authentication|forbidden|version"}[5m])) > 0
         for: 6m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} keeps refusing a client"}
