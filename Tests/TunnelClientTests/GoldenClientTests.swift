@@ -16,7 +16,7 @@ import TunnelWire
         try Golden.expectKept(released, in: LearnedServersDocument.encode(learned, maximumSize: 1 << 20))
     }
 
-    @Test(arguments: Golden.releases) func handoff(release: String) throws {
+    @Test(arguments: Golden.compatibleReleases) func handoff(release: String) throws {
         var unread: ByteBuffer? = ByteBuffer(bytes: try Golden.bytes("\(release)/client.handoff"))
         var input = HandoffInput(known: ClientThaw.kinds.union([.header])) { unread.take() }
         var kinds: Set<HandoffKind> = []

@@ -28,7 +28,7 @@ import TunnelWire
         #expect(try Data(contentsOf: URL(filePath: file.path)) == released)
     }
 
-    @Test(arguments: Golden.releases) func handoff(release: String) throws {
+    @Test(arguments: Golden.compatibleReleases) func handoff(release: String) throws {
         var unread: ByteBuffer? = ByteBuffer(bytes: try Golden.bytes("\(release)/server.handoff"))
         var input = HandoffInput(known: ServerThaw.kinds.union([.header])) { unread.take() }
         var kinds: Set<HandoffKind> = []

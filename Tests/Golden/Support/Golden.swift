@@ -3,8 +3,10 @@ import Testing
 
 /// The files in `Tests/Golden`, which the released programs wrote (see "Compatibility" in docs/development/testing.md).
 enum Golden {
-    /// Each has a directory.
+    /// Each has a directory with the files that it stored.
     static let releases = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]
+    /// Those whose programs run beside the present ones. They also have admin JSON and handoffs.
+    static let compatibleReleases = Array(Self.releases.drop { $0 != "0.8.0" })
 
     /// `#filePath` runs through the symbolic link in a test target, or not, and has the same depth either way.
     static func bytes(_ name: String) throws -> [UInt8] {

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from support import GOLDEN
+from support import GOLDEN, releases
 from support.cluster import MixedCluster
 from support.processes import supervised, temporary_directory
 
@@ -15,6 +15,12 @@ RELEASED_FILES = [
     for pattern in ("*.txt", "*.json", "admin/*.json")
     for path in sorted(GOLDEN.glob(f"[0-9]*/{pattern}"))
 ]
+REMOVED = {
+    "# TYPE gotunnel_event_loop_idle_turns_total counter",
+    "gotunnel_event_loop_idle_turns_total",
+    'gotunnel_flows_ended_total{reason="unsupported"}',
+}
+"""Names that 0.8.0 still writes, although they have a meaning only beside older programs."""
 
 
 @pytest.fixture(scope="module")
@@ -40,13 +46,13 @@ def names_in(file, content):
 @pytest.mark.parametrize("released", RELEASED_FILES, ids=str)
 def test_every_released_name_is_still_written(written, released):
     file = "/".join(released.parts[1:])
-    assert names_in(file, (GOLDEN / released).read_bytes()) - names_in(file, written[file]) == set()
+    assert names_in(file, (GOLDEN / released).read_bytes()) - names_in(file, written[file]) - REMOVED == set()
 
 
-def test_each_release_has_every_file(written):
+def test_each_compatible_release_has_every_file(written):
     compared = {file for file in written if file.endswith((".txt", ".json"))}
-    for release in GOLDEN.glob("[0-9]*"):
-        assert {file for file in compared if not (release / file).exists()} == set(), release.name
+    for release in releases.COMMITS:
+        assert {file for file in compared if not (GOLDEN / release / file).exists()} == set(), release
 
 
 @pytest.mark.recorder
