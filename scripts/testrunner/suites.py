@@ -218,10 +218,8 @@ SCHEDULE = [
         as_root(system("platforms Tests/System/quick_start -m platforms")),
     ], setup="ci cross"),
     # The guests run the release programs: under emulation, a debug build misses its unit's watchdog and start timeout.
-    # The packages of 0.5.0 take their notices from the debug build's checkouts.
-    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", BOTH, 9000, [
-        Job(system("guest -m 'not root'"), name="build of 0.5.0"),
-        as_root(system("guest -m root")),
+    Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", RELEASE, 9000, [
+        as_root(system("guest")),
     ], setup="ci guest"),
     Suite("chaos-release", "five scenarios under an apiserver's traffic", RELEASE, 1500, [
         as_root("DURATION=40s scripts/chaos short"),
@@ -271,7 +269,7 @@ SCHEDULE = [
         as_root(system("soak --ignore Tests/System/soak/test_node_network.py")),
     ]),
     # The first job builds the releases, as the user.
-    Suite("compat", "beside the released versions (builds them)", DEBUG, 7200, [
+    Suite("compat", "beside the compatible releases (builds them)", DEBUG, 7200, [
         Job(system("compat -m 'not root'"), name="on loopback"),
         as_root(system("compat -m root"), name="in namespaces"),
     ], setup="compat"),

@@ -90,11 +90,8 @@ class Transfer:
         self.rounds: list[int] = [0] * count
         self.echoed_bytes = 0
         self.new_connections = 0
-        self.excused_resets = 0
-        """So many of the short connections may be reset."""
         self._dials, self._sizes, self._interval, self._new_every = itertools.cycle(dials), sizes, interval, new_every
         self._errors: list[Exception] = []
-        self._new_errors: list[Exception] = []
         self._longest_pause = 0.0
         self._is_over = threading.Event()
         self._threads: list[threading.Thread] = []
@@ -102,9 +99,9 @@ class Transfer:
     def __enter__(self) -> Self:
         try:
             for index in range(len(self.rounds)):
-                self._start(self._errors, self._keep_busy, index, next(self._dials)())
+                self._start(self._keep_busy, index, next(self._dials)())
             if self._new_every:
-                self._start(self._errors, self._keep_opening)
+                self._start(self._keep_opening)
             self.progress()
         except BaseException:
             self._is_over.set()
@@ -122,8 +119,6 @@ class Transfer:
         for thread in self._threads:
             thread.join()
         assert self._errors == []
-        resets = [error for error in self._new_errors if isinstance(error, ConnectionResetError)]
-        assert self._new_errors == resets[:self.excused_resets]
         assert self.new_connections or not self._new_every
 
     def progress(self) -> float:
@@ -142,12 +137,12 @@ class Transfer:
         with fault:
             return self.progress()
 
-    def _start(self, errors: list[Exception], work: Callable[..., None], *arguments: object) -> None:
+    def _start(self, work: Callable[..., None], *arguments: object) -> None:
         def run() -> None:
             try:
                 work(*arguments)
             except (OSError, AssertionError) as error:
-                errors.append(error)
+                self._errors.append(error)
 
         thread = threading.Thread(target=run, daemon=True)
         thread.start()
@@ -168,7 +163,7 @@ class Transfer:
 
     def _keep_opening(self) -> None:
         while not self._is_over.wait(self._new_every):
-            self._start(self._new_errors, self._open_once, next(self._dials))
+            self._start(self._open_once, next(self._dials))
 
     def _open_once(self, dial: Dial) -> None:
         with dial() as connection:

@@ -106,25 +106,16 @@ def test_a_dual_stack_worker_without_policy_routing_for_ipv6_carries_ipv4(world,
     assert "only IPv4 is carried here, because the kernel lacks policy routing (CONFIG_IPV6" in str(world["w1"].routes())
 
 
-def test_a_daemon_without_policy_routing_adds_no_route_and_removes_those_of_earlier_versions(world, without):
-    def strays():
-        return run("w1", "ip route show type local")
-
+def test_a_daemon_without_policy_routing_adds_no_route(world, without):
     world.join("w1")
     w1 = world["w1"]
     world.must("w1", "expose", TRANSFER_PORT)
-    # Its marker stays, as that of a daemon that could not remove its routes.
     world.children.kill("w1")
-    run("w1", "nft flush ruleset", "ip link delete gotunnel0", "ip route flush table 17000",
-        f"ip route add local {C1} dev lo table main metric 1")
+    run("w1", "nft flush ruleset", "ip link delete gotunnel0", "ip route flush table 17000")
     w1.launcher += without("rules")
     w1.start()
     world.wait_for_links("w1", 1)
     wait_for("it says why", lambda: "CONFIG_IP_MULTIPLE_TABLES" in " ".join(w1.status().get("problems", [])))
-    assert not strays()
+    assert not run("w1", "ip route show type local")
     assert ask("w1", C1, TRANSFER_PORT).startswith("c1 ")
-
-    w1.stop()
-    run("w1", f"ip route add local {C1} dev lo table main metric 1")
     world.must("w1", "leave")
-    assert not strays()

@@ -1,5 +1,6 @@
 """Starts the processes of a mixed cluster, and checks that they work together."""
 
+from pathlib import Path
 
 from tunnelkit.commands import TIMEOUT, run, wait_for
 from tunnelkit.network import LOOPBACK
@@ -28,8 +29,7 @@ def start_client(cluster, versions, version, name, holder):
     echo = Echo(name)
     client = cluster.client_plan(name, holder, echo.port)
     cluster.programs[name] = versions.folder(version)
-    if version == "new":
-        client.options.append(f"addresses: [{name}]")
+    client.options.append(f"addresses: [{name}]")
     cluster.start_client(client)
     return client, echo
 
@@ -58,12 +58,24 @@ def check_address(cluster, member, echo):
     wait_for(f"{member.name} reaches {ADDRESSED}", opens, TIMEOUT / 2)
 
 
-def check_peers_are_healthy(cluster, excused=()):
+def check_peers_are_healthy(cluster):
     """A server that is sent what it does not know ends the link, and makes a new one: only its counters and its log tell."""
     wait_for_agreement(cluster)
     for member in cluster.members:
         assert member.admin.counter("gotunnel_protocol_violations_total", required=True) == 0, member.name
-        assert [row for row in complaints(cluster.children, member.process) if row not in excused] == [], member.name
+        assert complaints(cluster.children, member.process) == [], member.name
+
+
+def install(machine, programs):
+    """A daemon that was started through this link executes the other programs at its next upgrade."""
+    machine.programs = machine.root.with_suffix(".bin")
+    machine.programs.unlink(missing_ok=True)
+    machine.programs.symlink_to(programs)
+
+
+def running_programs(machine):
+    """The directory of the program that the daemon executes."""
+    return Path(f"/proc/{machine.ctl('status')['process']['pid']}/exe").resolve().parent
 
 
 def complaints(children, name):

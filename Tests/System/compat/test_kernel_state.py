@@ -4,7 +4,6 @@ import re
 import time
 from collections import Counter
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 from tunnelkit.commands import wait_for
@@ -13,7 +12,9 @@ from tunnelkit.hosts import kernel_state, transfer_from
 from clusters.office import INTERNAL, NAS, PUBLIC, allow, lay_out, set_up, wait_for_answer
 from support.processes import new_world
 
-pytestmark = [pytest.mark.root, pytest.mark.needs("nft"), pytest.mark.since("0.6.0")]
+from .steps import install, running_programs
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 CONTROLLERS = ("c1", "c2")
 ORDINARY, PUBLIC_NODE, BEHIND_NAT, WITHOUT_DEFAULT = "n1", "n2", "w1", "w2"
@@ -40,13 +41,6 @@ def add_hosts(world):
         world.put_node(name, world.addresses[name], world.ipv6_addresses[name])
     world.host(WITHOUT_DEFAULT, "192.0.2.7")
     world.ip(WITHOUT_DEFAULT, "route delete default", *(f"route add {PUBLIC[name]} via 192.0.2.1" for name in CONTROLLERS))
-
-
-def install(machine, programs):
-    """A daemon that was started through this link executes the other programs at its next upgrade."""
-    machine.programs = machine.root.with_suffix(".bin")
-    machine.programs.unlink(missing_ok=True)
-    machine.programs.symlink_to(programs)
 
 
 def wait_until_whole(world):
@@ -97,8 +91,7 @@ def change_version(world, programs, transfers):
         assert machine.admin.counter("gotunnel_protocol_violations_total", required=True) == 0, name
         install(machine, programs)
         world.upgrade(name)
-        status = machine.ctl("status")
-        assert Path(f"/proc/{status['process']['pid']}/exe").resolve().parent == programs, name
+        assert running_programs(machine) == programs, name
         for way, transfer in transfers.items():
             try:
                 transfer.progress()
@@ -115,8 +108,6 @@ def test_an_upgrade_and_its_rollback_leave_nothing_over(versions):
         untouched = settled_states()
         for name in MACHINES:
             install(world.machine(name, "server" if name in CONTROLLERS else "client"), versions.old)
-        # A server of 0.6.0 that has just started may announce the address at which it dials a peer. If that one is private, a
-        # worker leaves `lan_hosts` to its default route.
         set_up(world, *CONTROLLERS, peers=PUBLIC)
         for name in ORDINARY, PUBLIC_NODE:
             world.join(name, "--node-ip", world.addresses[name])

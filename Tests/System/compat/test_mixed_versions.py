@@ -1,12 +1,10 @@
 """Old and new servers and clients in one cluster."""
 
 import json
-import re
 from itertools import combinations_with_replacement, product
 
 import pytest
 from tunnelkit.machines import Machine
-from tunnelkit.processes import ChildFailed
 from tunnelkit.traffic import Echo
 
 from .steps import ADDRESSED, check_address, check_client, check_peers_are_healthy, start_client, start_servers
@@ -32,25 +30,13 @@ def check_join(cluster, programs, name, invitation):
 
 
 def check_enrolment(cluster, versions, member, old_servers):
-    """An invitation is refused while a server runs 0.1.0. The state stays in a format that the oldest server reads."""
-    def invite(name):
-        return json.loads(cluster.ctl(member.name, "invite", name, "--json"))["invitation"]
-
-    is_too_old = bool(old_servers) and versions.is_first_release
-    if is_too_old:
-        with pytest.raises(ChildFailed, match=re.escape(f"{min(old_servers)} runs version 0.1.0")):
-            invite("w9")
-    else:
-        check_join(cluster, versions.new, "w9", invite("w9"))
-        if not versions.is_first_release:
-            check_join(cluster, versions.old, "w8", invite("w8"))
+    """Either version joins. The state stays in a format that the oldest server reads."""
+    for programs, name in (versions.new, "w9"), (versions.old, "w8"):
+        check_join(cluster, programs, name, json.loads(cluster.ctl(member.name, "invite", name, "--json"))["invitation"])
     for server in cluster.members:
         header = (cluster.plan.directory / server.name / "cluster.state").read_bytes().partition(b"\n")[0]
         stored = int(header.removeprefix(b"gotunnel cluster state "))
-        if old_servers:
-            assert stored == (1 if is_too_old else 2), server.name
-        else:
-            assert stored >= 2, server.name
+        assert stored == 2 if old_servers else stored >= 2, server.name
 
 
 @pytest.mark.parametrize("servers", list(combinations_with_replacement(["old", "new"], 3)), ids="-".join)
@@ -69,9 +55,8 @@ def test_servers_and_clients_in_every_mix(cluster, versions, servers):
             clients[name] = start_client(cluster, versions, version, name, holder)
     for client, echo in clients.values():
         check_client(cluster, client, echo)
-    for member, version in server_versions.items():
-        if version == "new" or not versions.is_first_release:
-            check_address(cluster, member, clients[ADDRESSED][1])
+    for member in cluster.members:
+        check_address(cluster, member, clients[ADDRESSED][1])
     # Either gotunnelctl reads either daemon.
     for programs in versions.old, versions.new:
         for name in [*clients, *(holder.name for holder in holders.values())]:
@@ -101,6 +86,6 @@ def test_tls_providers(cluster, versions):
         cluster.start_client(client)
         check_client(cluster, client, echo)
     for name, kind in kind_of.items():
-        provider = cluster.get(name, "/v1/status")["process"].get("tls", {}).get("provider", "old")
+        provider = cluster.get(name, "/v1/status")["process"]["tls"]["provider"]
         assert provider == kind or kind == "old", f"{name} uses {kind}, not {provider}"
     check_peers_are_healthy(cluster)

@@ -5,7 +5,7 @@ from tunnelkit.commands import wait_for
 
 from life.cluster import SERVERS, assert_works, revert_two_past_a_revocation, set_up, workers
 
-pytestmark = [pytest.mark.root, pytest.mark.needs("nft"), pytest.mark.since("0.7.0")]
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
 @pytest.mark.parametrize("old", [("c1", "c2"), ("c3",)], ids="-".join)
@@ -16,8 +16,5 @@ def test_two_controllers_go_back_and_change_nothing(versions, world, old):
         world[name].programs = versions.old
     revert_two_past_a_revocation(world)
     world["c3"].start()
-    if "c3" in old and versions.release == "0.7.0":
-        wait_for("c1 sees the split", lambda: "split" in world["c1"].status())
-        world.must("c1", "cluster", "transfer", "c3")
     wait_for("all have the revocation", lambda: all(workers(world[name]) == ["w1"] for name in SERVERS))
     assert_works(world, *SERVERS)

@@ -12,7 +12,6 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
 @pytest.mark.parametrize("first", ["old", "new"])
-@pytest.mark.since("0.4.0")
 def test_every_kind_joins_and_changes_its_version(versions, first):
     """c1, which invites, has the version `first`. The two ends of the direct link always differ."""
     with private_namespaces(), supervised(Path("/run/world")) as children:

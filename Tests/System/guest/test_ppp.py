@@ -12,15 +12,16 @@ import pytest
 from tunnelkit.commands import run
 from tunnelkit.hosts import TRANSFER_PORT, ask
 
-from support import logs, releases
+from support import logs
 
 from .dsl import Line
 from .machine import ADDRESSES, FILES, KERNELS, Guest, make_disk, start_network
 
-STRANDING_RELEASE = "0.5.0"
+pytestmark = pytest.mark.root
+
 WEB = "198.51.100.80"
 OUTAGE = 10
-"""Seconds without a line. It is several times what 0.5.0 takes to add its route."""
+"""Seconds without a line. A daemon follows a change within 2 s."""
 STATE = "ip rule; ip -4 route show table all; journalctl --boot --lines=70 --unit=dialler --unit=provider --unit='gotunnel-*'"
 
 
@@ -30,8 +31,8 @@ class Worker:
         self.guest = guest
         self.line = Line(guest)
 
-    def install(self, packages):
-        return self.guest.run(f"cd {FILES}/{packages}; dpkg --install gotunnel-common_*.deb gotunnel-client_*.deb")
+    def install(self):
+        self.guest.run(f"cd {FILES}/debs; dpkg --install gotunnel-common_*.deb gotunnel-client_*.deb")
 
     def join(self):
         self.guest.run(f"gotunnelctl join {self.world['c1'].invite('w1')} --yes")
@@ -84,21 +85,14 @@ def dial(address):
     return f"socat -t20 - TCP:{address}:{TRANSFER_PORT},connect-timeout=5 </dev/null"
 
 
-@pytest.fixture(scope="module")
-def released_debs(guest_image):
-    with releases.debs_of(STRANDING_RELEASE) as directory:
-        yield directory
-
-
 @pytest.fixture
-def boot(guest_image, world, directory):
-    """Takes directories of packages by their names in the guest. Returns a worker that is online, and has installed nothing."""
-    def boot(**packages):
-        for name, debs in packages.items():
-            shutil.copytree(debs, directory / "files" / name)
-        start_network(world.children, world)
-        run("sysctl", "-w", "net.ipv4.ip_forward=1")
-        guest = Guest("w1", "bookworm", make_disk(directory / "files", directory / "files.img"), world.children, world)
+def worker(guest_image, debs, world, directory):
+    """It is online, and has installed nothing."""
+    shutil.copytree(debs, directory / "files/debs")
+    start_network(world.children, world)
+    run("sysctl", "-w", "net.ipv4.ip_forward=1")
+    guest = Guest("w1", "bookworm", make_disk(directory / "files", directory / "files.img"), world.children, world)
+    with ExitStack() as stack:
         stack.callback(guest.hang_up)
         world.host("c1", ADDRESSES["c1"])
         world.host("web", WEB)
@@ -110,39 +104,10 @@ def boot(guest_image, world, directory):
         worker.line.connect()
         assert worker.default_routes() == ["ppp0"]
         worker.check_internet()
-        return worker
-
-    with ExitStack() as stack:
-        yield boot
+        yield worker
 
 
-def test_the_release_runs_without_a_toolchain(guest_image):
-    """It needs no root, so that the suite can build the release as the user."""
-    assert "libswiftCore" not in run("ldd", releases.programs_of(STRANDING_RELEASE) / "gotunnelctl")
-
-
-@pytest.mark.root
-def test_a_new_worker_returns(debs, boot):
-    worker = boot(new=debs)
-    worker.install("new")
+def test_a_worker_returns(worker):
+    worker.install()
     worker.join()
-    worker.check_redials_and_reboot()
-
-
-@pytest.mark.root
-def test_a_stranded_worker_returns_once_it_is_upgraded(debs, released_debs, boot):
-    worker = boot(old=released_debs, new=debs)
-    worker.install("old")
-    worker.join()
-    worker.line.drop()
-    worker.guest.wait_until("the release has added its route", "ip route show default dev gotunnel0 | grep 'metric 17000'")
-    # This shows that the route is in the way of this version of pppd, without which a redial would prove nothing.
-    worker.line.connect()
-    assert worker.default_routes() == ["gotunnel0"]
-    assert worker.guest.run(f"{dial(WEB)} || :") == ""
-
-    worker.line.drop()
-    assert worker.default_routes() == ["gotunnel0"]
-    assert "gotunnel-client.service runs the new program" in worker.install("new")
-    worker.check_outage_ends()
     worker.check_redials_and_reboot()

@@ -172,12 +172,10 @@ def test_an_ordinary_nodes_fallback_route_serves_its_pods_and_not_its_provider(w
         assert arrived()
 
 
-def test_programs_see_that_the_uplink_is_down_and_the_route_of_0_5_0_goes(world):
+def test_programs_see_that_the_uplink_is_down(world):
     site = set_up(world)
     world.children.kill("w1")
     site.w1.unplug()
-    for version in BOTH:
-        run("w1", f"ip -{version} route add default dev gotunnel0 proto kernel metric 17000")
     world["w1"].start()
     wait_for("no table has a default route", lambda: "default" not in run("w1", "ip route show table all"))
     for address in *WEBSITE.values(), world.node("c1"):

@@ -76,7 +76,7 @@ class Life:
         self.voters = ["c1"]
 
     def rebuild(self, _):
-        """As the manual of 0.4.0 had it."""
+        """From an export, without a backup."""
         if self.voters == ["c1"]:
             self.world.must("c1", "enrolment", "export", self.file, "--force")
             self.world.children.kill("c1")

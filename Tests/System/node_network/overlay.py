@@ -42,14 +42,12 @@ def route_ordinary_node():
         run(server, "ethtool -K eth0 tx off")
 
 
-def damage(site, released=()):
-    """Retransmissions would hide it from a transfer. The `released` daemons run a version without IPv6."""
+def damage(site):
+    """Retransmissions would hide it from a transfer."""
     names = "IpInHdrErrors Ip6InHdrErrors TcpInCsumErrors UdpInCsumErrors Udp6InCsumErrors"
     counters = "".join(run(host, f"nstat -asz {names}") for host in (*DAEMONS, ORDINARY))
     invalid = sum(int(line.split()[1]) for line in counters.splitlines() if "Errors" in line)
-    # When the device comes up on a machine that forwards IPv6, the kernel sends two MLD reports, which those cannot parse.
-    malformed = sum(max(0, site.dropped([host], "malformed") - (2 if host in released else 0)) for host in DAEMONS)
-    return invalid, malformed, site.dropped(DAEMONS, "device")
+    return invalid, site.dropped(DAEMONS, "malformed"), site.dropped(DAEMONS, "device")
 
 
 def check_every_pairing(site, kinds, checksum):
@@ -77,5 +75,4 @@ def check_every_pairing(site, kinds, checksum):
                 before = damage(site)
                 for transfer in transfers * 3:
                     transfer.progress()
-                released = [host for host, kind in running.items() if "programs" in kind]
-                assert damage(site, released) == (0, 0, before[2]), running
+                assert damage(site) == (0, 0, before[2]), running

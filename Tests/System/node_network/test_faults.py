@@ -128,7 +128,6 @@ def test_what_another_program_removes_comes_back(site, host, damage):
 
 @pytest.mark.needs("cc")
 def test_a_server_that_is_stopped_finishes_replacing_its_table(hosts):
-    """A release before 0.7.0 would never remove the stand-in, so its rules would apply beside that release's own."""
     library, trigger = hosts.directory / "slow-nftables.so", hosts.directory / "slow"
     commands.run("cc", "-shared", "-fPIC", f'-DTRIGGER="{trigger}"', "-o", library, ROOT / "Tests/System/support/slow-nftables.c")
     hosts.start("c1", launcher=["env", f"LD_PRELOAD={library}"])

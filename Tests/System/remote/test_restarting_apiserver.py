@@ -1,6 +1,6 @@
 """The playbooks and the user data of docs/tasks/automation.md in a Kubernetes cluster whose apiserver, a stand-in, restarts.
 
-They are the same as those of 0.6.0 and 0.7.0, which operators have copied. If one changes, keep its released text here.
+They are the released ones, which operators have copied. If one changes, keep its released text here.
 """
 
 import hashlib

@@ -13,26 +13,21 @@ from tunnelkit.commands import attempt, run
 from . import ROOT
 from .processes import temporary_directory, version_of
 
-COMMITS = {
-    "0.1.0": "10f1d95", "0.2.0": "59bc4c4", "0.3.0": "f649201", "0.4.0": "c873ca9", "0.5.0": "749bea89", "0.6.0": "724bb270",
-    "0.7.0": "048d2d69", "0.8.0": "0373e880"}
+COMMITS = {"0.8.0": "0373e880"}
+"""The releases with which the present programs link."""
 LATEST = list(COMMITS)[-1]
+UNSUPPORTED = "0.7.0"
+"""The last release that they refuse. Its commit is 048d2d69."""
 
 BUILDS = ROOT / ".build-compat"
 WORKSPACE = BUILDS / "workspace"
 """Every release is built here in turn, so that they share the compiled dependencies."""
-PATCHES = Path(__file__).with_name("release_patches")
-"""Each only respells expressions of a release that Swift 6.2 cannot type-check."""
-
-
-def is_before(version, release):
-    order = list(COMMITS)
-    return version in order[:order.index(release)]
 
 
 def given_programs():
-    """The directories in $GOTUNNEL_RELEASED."""
-    return [Path(folder).resolve() for folder in os.environ.get("GOTUNNEL_RELEASED", "").split(":") if folder]
+    """The directories in $GOTUNNEL_RELEASED, by their versions."""
+    folders = [Path(folder).resolve() for folder in os.environ.get("GOTUNNEL_RELEASED", "").split(":") if folder]
+    return {version_of(folder): folder for folder in folders}
 
 
 def extract_source(version, target):
@@ -71,19 +66,14 @@ def fill_workspace(version):
     WORKSPACE.mkdir(exist_ok=True)
     run("rm", "-rf", *(path for path in WORKSPACE.iterdir() if path.name != ".build"))
     extract_source(version, WORKSPACE)
-    if (patch := PATCHES / f"{version}.patch").exists():
-        run("patch", "--strip=1", "--input", patch, cwd=WORKSPACE)
     for name in ("scripts", "packaging"):
         run("rm", "-rf", WORKSPACE / name)
         (WORKSPACE / name).symlink_to(ROOT / name)
 
 
 def programs_of(version):
-    """Builds them unless $GOTUNNEL_RELEASED is set. Skips the test if that lists only other releases."""
-    given = {version_of(folder): folder for folder in given_programs()}
-    if given and version not in given:
-        pytest.skip(f"GOTUNNEL_RELEASED does not list {version}")
-    return given.get(version) or build(version)
+    """Builds them unless $GOTUNNEL_RELEASED lists them."""
+    return given_programs().get(version) or build(version)
 
 
 @contextmanager
