@@ -54,7 +54,7 @@ test-all:  ## runs every suite: also release, sanitizer, fuzzing, mutants, the f
 	@scripts/setup ci packages dashboard image cross guest conformance
 	@scripts/test all
 
-test-compat:  ## runs this version beside each released one, and upgrades from it under traffic
+test-compat:  ## runs this version beside each compatible release, and upgrades from it under traffic
 	@scripts/setup compat
 	@scripts/test compat
 
@@ -136,7 +136,7 @@ install:  ## installs programs, units and documentation below PREFIX (/usr/local
 uninstall:  ## removes what install has installed; configuration and state stay
 	@DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" scripts/install-files uninstall
 
-packages:  ## makes the Debian packages for controllers and workers in ./dist (VERSION=0.6.1)
+packages:  ## makes the Debian packages for controllers and workers in ./dist (VERSION=0.9.1)
 	@$(call release_build,deb,gotunnelctl)
 	@$(programs) VERSION="$(VERSION)" scripts/make-deb server client
 
@@ -148,7 +148,7 @@ tarball:  ## makes a tarball with an installer in ./dist, for other distribution
 	@$(call release_build,,$(packaged))
 	@$(programs) VERSION="$(VERSION)" scripts/make-tarball
 
-image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.8.0)
+image:  ## builds the client's container image into ./dist (IMAGE=registry.example.com/gotunnel-client:0.9.0)
 	@$(call release_build,image,gotunnelctl)
 	@$(programs) IMAGE="$(IMAGE)" scripts/make-image
 
