@@ -38,7 +38,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: client
-          image: localhost/gotunnel-client:0.8.0
+          image: localhost/gotunnel-client:0.9.0
           args: [--config, /etc/gotunnel/config/client.yaml]
           env:
             - name: NODE_NAME
