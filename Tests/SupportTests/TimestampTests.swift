@@ -25,11 +25,27 @@ import Testing
     }
 
     @Test(arguments: [
-        "", "now", "2025-01-31", "2025-01-31T09:05:07+1", "2025-13-31T09:05:07Z", "2025-01-31T24:05:07Z",
+        "", "now", "2025-01-31", "2025-01-31T09:05:07+", "2025-13-31T09:05:07Z", "25-01-31T09:05:07Z", "2025-01-31T09:05:07",
+        "2025-01-31T09:05:07Z and more",
         "2025-01-31T09:05:07.Z",
         "2025-01-31T09:05:0xZ", "2025-01-31 09:05:07Z", "20250131T090507Z000000Z", "+025-01-31T09:05:07Z",
     ]) func nonsenseIsNotATime(text: String) {
         #expect(Timestamp(text) == nil)
+    }
+
+    @Test(arguments: [-1_000, 1_738_314_307_000, 253_402_300_799_000])
+    func everyMillisecondIsWrittenExactly(second: Int64) {
+        for millisecond in Int64(0)..<1_000 {
+            let time = Timestamp(milliseconds: second + millisecond)
+            #expect(Int64(time.description.dropLast().suffix(3)) == millisecond)
+            #expect(Timestamp(time.description) == time && time.wholeSeconds == second / 1_000)
+        }
+    }
+
+    @Test(arguments: [(Int64.min, "0000-01-01T00:00:00.000Z"), (Int64.max, "9999-12-31T23:59:59.999Z")])
+    func anAbsurdTimeStaysReadable(milliseconds: Int64, text: String) {
+        #expect(Timestamp(milliseconds: milliseconds).description == text)
+        #expect(Timestamp(text)?.description == text)
     }
 
     @Test func anOffsetIsApplied() {
