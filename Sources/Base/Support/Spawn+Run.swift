@@ -1,8 +1,9 @@
 import CSpawn
+import Dispatch
 import Glibc
 import Synchronization
 
-/// Runs a program to its end. No thread blocks meanwhile.
+/// Runs a program to its end. No thread of the concurrency pool blocks meanwhile.
 extension Spawn {
     package enum End: Equatable, Sendable {
         case exit(CInt)
@@ -28,7 +29,8 @@ extension Spawn {
 
     /// The programs for whose output a task is waiting.
     private static let capturing = Mutex<Set<pid_t>>([])
-    private static let pollInterval: Duration = .milliseconds(5)
+    /// The kernel has no event for a memfd that grows.
+    private static let sizeCheckInterval: Duration = .milliseconds(20)
     /// `MFD_CLOEXEC` of <linux/memfd.h>.
     private static let closeOnExec: UInt32 = 1
 
@@ -47,7 +49,7 @@ extension Spawn {
         guard case .captured(let limit) = output else {
             let process: pid_t = try Self.start(
                 command, environment: environment, output: STDERR_FILENO, errors: STDERR_FILENO, searchesPath: searchesPath)
-            return Finished(end: await Self.wait(for: process, timeout: timeout) { false }, output: [], errors: [])
+            return Finished(end: await Self.wait(for: process, timeout: timeout), output: [], errors: [])
         }
         // Files instead of pipes: a daemon that the program leaves behind may keep them open, and go on writing.
         let files: [CInt] = ["output", "errors"].map { (name: String) in memfd_create(name, Self.closeOnExec) }
@@ -61,24 +63,44 @@ extension Spawn {
         return Finished(end: end, output: Self.bytes(of: files[0], limit: limit), errors: Self.bytes(of: files[1], limit: limit))
     }
 
-    private static func wait(for process: pid_t, timeout: Duration, hasTooMuchOutput: () -> Bool) async -> End {
-        let deadline: ContinuousClock.Instant = .now + timeout
-        var reasonToKill: End?
-        var status: CInt = 0
-        while case let result = waitpid(process, &status, WNOHANG), result != process {
-            guard result == 0 else { return reasonToKill ?? .unknown(errno: errno) }
-            if reasonToKill == nil {
-                if hasTooMuchOutput() { reasonToKill = .tooMuchOutput }
-                if .now >= deadline { reasonToKill = .timedOut }
-                if Task.isCancelled { reasonToKill = .cancelled }
-                if reasonToKill != nil { kill(-process, SIGKILL) }
+    private static func wait(for process: pid_t, timeout: Duration, hasTooMuchOutput: (@Sendable () -> Bool)? = nil) async -> End
+    {
+        let reasonToKill: End? = await withTaskGroup(of: End?.self) { group in
+            group.addTask {
+                await Self.termination(of: process)
+                return nil
             }
-            // A task of its own still pauses when this one is cancelled.
-            await Task { _ = await Task.pause(for: Self.pollInterval) }.value
+            group.addTask { await Task.pause(for: timeout) ? End.timedOut : End.cancelled }
+            if let hasTooMuchOutput {
+                group.addTask {
+                    while !hasTooMuchOutput() {
+                        guard await Task.pause(for: Self.sizeCheckInterval) else { return End.cancelled }
+                    }
+                    return End.tooMuchOutput
+                }
+            }
+            defer { group.cancelAll() }
+            guard let reason: End = await group.next() ?? nil else { return nil }
+            kill(-process, SIGKILL)
+            return reason
         }
+        var status: CInt = 0
+        guard waitpid(process, &status, WNOHANG) == process else { return reasonToKill ?? .unknown(errno: errno) }
         if let reasonToKill { return reasonToKill }
-        if hasTooMuchOutput() { return .tooMuchOutput }
+        if let hasTooMuchOutput, hasTooMuchOutput() { return .tooMuchOutput }
         return status & 0x7f == 0 ? .exit(status >> 8 & 0xff) : .signal(status & 0x7f)
+    }
+
+    /// Returns when the process has ended, even in a cancelled task. It is not reaped, so its id is still safe to signal.
+    private static func termination(of process: pid_t) async {
+        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+            // A queue of its own gets a thread of its own. A pidfd would need none, but older kernels and sandboxes lack it.
+            DispatchQueue(label: "waitid").async {
+                var information = siginfo_t()
+                while waitid(P_PID, id_t(process), &information, WEXITED | WNOWAIT) != 0, errno == EINTR {}
+                continuation.resume()
+            }
+        }
     }
 
     private static func size(of file: CInt) -> Int {
