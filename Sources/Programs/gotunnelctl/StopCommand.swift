@@ -3,6 +3,7 @@ import AdminModel
 import ArgumentParser
 import Foundation
 import Glibc
+import Provisioning
 
 /// `gotunnelctl stop`.
 struct Stop: MachineCommand {
@@ -26,10 +27,21 @@ struct Stop: MachineCommand {
         try await self.consent.confirmLockout(client)
         // systemd passes the main PID to ExecStop=.
         let named = ProcessInfo.processInfo.environment["MAINPID"].flatMap { pid_t($0) }
-        let process = try await self.retryingDuringUpgrade(named) { try await client.status().process.pid }
-        let store = (self.unit ?? ServiceUnit.own).flatMap { ServiceUnit(name: $0).storeForRestart }
+        let process = try await self.retryingDuringUpgrade(named) { try await Self.processID(client) }
+        let service: ServiceUnit? = (self.unit ?? ServiceUnit.own).map { ServiceUnit(name: $0) }
+        let store: StopRequest? = await service?.storeForRestart()
         report(try await self.retryingDuringUpgrade(process) { try await client.stop(store ?? StopRequest()) })
         while Self.isAlive(process) { try await Task.sleep(for: .milliseconds(20)) }
+    }
+
+    /// Decodes nothing else of the status, so that a daemon of any version can be stopped.
+    private static func processID(_ client: AdminClient) async throws -> pid_t {
+        struct Status: Decodable {
+            struct Process: Decodable { let pid: pid_t }
+            let process: Process
+        }
+        let status: Status = try AdminClient.decode(await client.raw("/v1/status"))
+        return status.process.pid
     }
 
     /// Retries while an upgrade makes the process refuse or not answer. The new program is then the one that stops.
@@ -75,30 +87,21 @@ struct ServiceUnit {
     }
 
     /// The capacity of the file descriptor store if the service is being restarted; nil if it is not, or has no store.
-    var storeForRestart: StopRequest? {
-        let jobs = Self.systemctl(["list-jobs", "--no-legend", "--plain", "--no-pager"]) ?? ""
+    func storeForRestart() async -> StopRequest? {
+        let jobs = await Self.systemctl(["list-jobs", "--no-legend", "--plain", "--no-pager"]) ?? ""
         let isRestart = jobs.split(separator: "\n").contains { line in
             let words = line.split(separator: " ")
             return words.contains(Substring(self.name)) && words.contains("restart")
         }
         guard isRestart else { return nil }
-        let answer = Self.systemctl(["show", "--property=FileDescriptorStoreMax", "--value", self.name]) ?? ""
+        let answer = await Self.systemctl(["show", "--property=FileDescriptorStoreMax", "--value", self.name]) ?? ""
         let capacity = Int(answer.trimmingCharacters(in: .whitespacesAndNewlines)) ?? 0
         guard capacity > StopRequest.spare else { return nil }
         return StopRequest(store: min(capacity - StopRequest.spare, Self.maximumConnections), capacity: capacity)
     }
 
-    private static func systemctl(_ arguments: [String]) -> String? {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["systemctl"] + arguments
-        let output = Pipe()
-        process.standardOutput = output
-        process.standardError = FileHandle.nullDevice
+    private static func systemctl(_ arguments: [String]) async -> String? {
         // The machine may have no systemd.
-        guard (try? process.run()) != nil else { return nil }
-        let data = output.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        return process.terminationStatus == 0 ? String(decoding: data, as: UTF8.self) : nil
+        try? await Subprocess.output(of: ["systemctl"] + arguments)
     }
 }
