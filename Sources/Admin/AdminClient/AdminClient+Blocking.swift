@@ -1,6 +1,8 @@
 import AdminModel
 import Glibc
+import NIOCore
 import Support
+import TunnelWire
 
 /// Requests that block the calling thread. The HTTP client can neither receive a file descriptor nor serve shell completion,
 /// which is synchronous.
@@ -43,31 +45,32 @@ extension AdminClient {
         else { throw self.failure(errno) }
         var descriptor: CInt?
         do {
-            var answer: [UInt8] = []
-            while answer.count < Self.answerLimit {
+            var answer = ByteBuffer()
+            while answer.readableBytes < Self.answerLimit {
                 guard let part = DescriptorPassing.receive(from: connection) else {
                     if errno == EINTR { continue }
                     throw self.failure(errno)
                 }
                 if part.bytes.isEmpty { break }
-                answer = answer + part.bytes
+                answer.writeBytes(part.bytes)
                 descriptor = descriptor ?? part.descriptor
             }
-            return (try self.body(of: answer[...]), descriptor)
+            return (try self.body(of: answer), descriptor)
         } catch {
             if let descriptor { close(descriptor) }
             throw error
         }
     }
 
-    private func body(of answer: ArraySlice<UInt8>) throws -> [UInt8] {
-        guard let gap = answer.firstRange(of: "\r\n\r\n".utf8),
-            let status = Int(String(decoding: answer.dropFirst("HTTP/1.1 ".count).prefix(3), as: UTF8.self))
-        else { throw self.failure(ECONNRESET) }
-        let rest = answer[gap.upperBound...]
+    private func body(of answer: ByteBuffer) throws -> [UInt8] {
+        var rest: ByteBuffer = answer
+        var parser = HTTPHead.Parser()
+        guard let head = try? parser.read(from: &rest), let status = HTTPHead.statusCode(in: head.startLine) else {
+            throw self.failure(ECONNRESET)
+        }
         if status == 100 { return try self.body(of: rest) }
-        guard status == 200 else { throw Self.failure(status: status, body: Array(rest)) }
-        return Array(rest)
+        guard status == 200 else { throw Self.failure(status: status, body: Array(buffer: rest)) }
+        return Array(buffer: rest)
     }
 
     private func failure(_ code: CInt) -> AdminClientError {

@@ -27,32 +27,29 @@ package struct ConnectRequestParser: Sendable {
     /// kube-apiserver fails the connection if anything follows this response before it has sent its own first bytes.
     package static let success = "HTTP/1.1 200 OK\r\n\r\n"
 
+    private static let malformed = ConnectError(400, "expected CONNECT host:port HTTP/1.1")
+
     private var bytes = ByteBuffer()
-    /// How much of `bytes` has already been searched for the end of the head.
-    private var searched = 0
+    private var parser = HTTPHead.Parser(limit: Self.longestHead)
 
     package init() {}
 
     /// Returns the request target and the bytes after the head, once the head is complete.
     package mutating func feed(_ more: ByteBuffer) throws(ConnectError) -> (target: String, rest: ByteBuffer)? {
         self.bytes.writeImmutableBuffer(more)
-        let view = self.bytes.readableBytesView.prefix(Self.longestHead)
+        let view = self.bytes.readableBytesView
         guard view.starts(with: "CONNECT ".utf8.prefix(view.count)) else {
             throw ConnectError(405, "only HTTP CONNECT is supported: set proxyProtocol: HTTPConnect in the egress selector file")
         }
-        guard let end = view.dropFirst(max(0, self.searched - 3)).firstRange(of: "\r\n\r\n".utf8)?.upperBound else {
-            guard view.count < Self.longestHead else {
-                throw ConnectError(431, "the request is longer than \(Self.longestHead) bytes")
-            }
-            self.searched = view.count
-            return nil
+        let head: HTTPHead?
+        do {
+            head = try self.parser.read(from: &self.bytes)
+        } catch {
+            guard error.kind == .tooLong else { throw Self.malformed }
+            throw ConnectError(431, "the request is longer than \(Self.longestHead) bytes")
         }
-        let words = view.prefix { $0 != UInt8(ascii: "\r") }.split(separator: UInt8(ascii: " "))
-        guard words.count == 3, words[2].starts(with: "HTTP/1.".utf8) else {
-            throw ConnectError(400, "expected CONNECT host:port HTTP/1.1")
-        }
-        var rest = self.bytes
-        rest.moveReaderIndex(to: end)
-        return (String(decoding: words[1], as: UTF8.self), rest)
+        guard let words: [Substring] = head?.startLine.split(separator: " ") else { return nil }
+        guard words.count == 3, words[2].hasPrefix("HTTP/1.") else { throw Self.malformed }
+        return (String(words[1]), self.bytes)
     }
 }

@@ -1,8 +1,8 @@
 import NIOCore
 
-/// The start line and header fields of an HTTP/1.1 request or response (RFC 9112), for a WebSocket's opening handshake.
+/// The start line and header fields of an HTTP/1.1 request or response (RFC 9112).
 ///
-/// No body is ever read, and the link begins right after the head, so this takes the place of a full HTTP pipeline.
+/// NIOHTTP1's decoder works only in a channel's pipeline. These heads are read without I/O, and what follows them is rarely HTTP.
 package struct HTTPHead: Equatable, Sendable {
     package struct Field: Equatable, Sendable {
         package var name: String
@@ -30,37 +30,19 @@ package struct HTTPHead: Equatable, Sendable {
             string: ([self.startLine] + self.fields.map { "\($0.name): \($0.value)" } + ["", ""]).joined(separator: "\r\n"))
     }
 
-    /// Consumes a head, or returns nil and consumes nothing while it is incomplete.
-    /// - Parameter searched: how many bytes an earlier call has seen, so that a slow sender causes no quadratic work.
-    package static func read(from buffer: inout ByteBuffer, searched: Int = 0) throws(WireError) -> HTTPHead? {
-        let bytes = buffer.readableBytesView.prefix(Self.limit)
-        guard let end = bytes.dropFirst(max(0, searched - 3)).firstRange(of: "\r\n\r\n".utf8) else {
-            if bytes.count < Self.limit { return nil }
-            throw WireError(.tooLong, "an HTTP head of more than \(Self.limit) bytes")
-        }
-        let lines = Array(bytes[..<end.lowerBound]).split(separator: Array("\r\n".utf8), omittingEmptySubsequences: false)
-        var head = HTTPHead(Self.text(lines.first ?? []), fields: [])
-        for line in lines.dropFirst() {
-            guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
-                throw WireError(.malformed, "an HTTP header field without a colon")
-            }
-            head.fields.append(Field(Self.text(line[..<colon]), Self.text(line[colon...].dropFirst())))
-        }
-        buffer.moveReaderIndex(to: end.upperBound)
-        return head
+    /// The code in a response's start line; nil if that is not HTTP/1.
+    package static func statusCode(in startLine: String) -> Int? {
+        guard startLine.hasPrefix("HTTP/1."), let word = startLine.split(separator: " ").dropFirst().first, let code = Int(word)
+        else { return nil }
+        return (100...599).contains(code) ? code : nil
     }
 
-    /// Printable ASCII without surrounding white space.
-    private static func text(_ bytes: ArraySlice<UInt8>) -> String {
-        var bytes = bytes.drop { $0 <= 0x20 }
-        while let last = bytes.last, last <= 0x20 { bytes.removeLast() }
-        return String(decoding: bytes.map { (0x20...0x7E).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
-    }
+    /// The values of all fields with this name, in order and lower-cased.
+    func values(_ name: String) -> [String] { self.fields.filter { $0.name.lowercased() == name }.map { $0.value.lowercased() } }
 
     /// The elements of all comma-separated fields with this name, in order and lower-cased.
     package func list(_ name: String) -> [String] {
-        self.fields.filter { $0.name.lowercased() == name }.flatMap { $0.value.lowercased().split { $0 == "," || $0 == " " } }
-            .map(String.init)
+        self.values(name).flatMap { $0.split { $0 == "," || $0 == " " } }.map(String.init)
     }
 
     package var upgradesToWebSocket: Bool { self.list("upgrade").contains("websocket") }

@@ -13,7 +13,7 @@ package struct LinkPreface: Sendable {
     private static let requestStart = Array("GET ".utf8)
 
     private var bytes: ByteBuffer?
-    private var searched = 0
+    private var parser = HTTPHead.Parser()
     /// A second header would be the dialer's own, passed on by the front.
     private var allowsProxyHeader = true
 
@@ -31,10 +31,7 @@ package struct LinkPreface: Sendable {
             return .proxy(header)
         }
         guard bytes.mayStart(with: Self.requestStart) else { return .link(bytes) }
-        guard let head = try HTTPHead.read(from: &bytes, searched: self.searched) else {
-            self.searched = bytes.readableBytes
-            return nil
-        }
+        guard let head = try self.parser.read(from: &bytes) else { return nil }
         return .request(head, rest: bytes)
     }
 }

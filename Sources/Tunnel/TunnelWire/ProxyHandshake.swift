@@ -40,10 +40,9 @@ package struct ProxyHandshake: Sendable {
     package let firstMessage: ByteBuffer
     private var state: State
     private var input = ByteBuffer()
-    /// The status of the HTTP response whose header fields are being skipped.
+    private var parser = HTTPHead.Parser(limit: Self.longestResponse, syntax: .lenient)
+    /// The status of the HTTP response whose header fields are awaited.
     private var status: Int?
-    /// The authentication schemes that it offers, lower-cased.
-    private var schemes: Set<String> = []
     private var hasSentBasicCredentials = false
 
     /// - Parameter basicCredentials: `USER:PASSWORD` in Base64.
@@ -103,33 +102,35 @@ package struct ProxyHandshake: Sendable {
     // MARK: HTTP
 
     private mutating func readHTTPResponse() throws(Failure) -> Step {
-        while let line = try self.readLine() {
-            guard let status = self.status else {
-                self.status = try Self.status(in: line)
-                continue
-            }
-            guard line.isEmpty else {
-                self.noteChallenges(in: line)
-                continue
-            }
-            if status >= 400 { throw self.authenticationFailure(status) }
+        while let (status, head) = try self.readHead() {
+            if status >= 400 { throw self.authenticationFailure(status, head) }
             if status >= 200 { return .connected(unread: self.input.slice()) }
-            // An interim response; the final one follows.
+            // An interim response; the final one follows. Read bytes stay in `input`, so its index counts all responses.
+            self.parser = HTTPHead.Parser(limit: Self.longestResponse - self.input.readerIndex, syntax: .lenient)
             self.status = nil
         }
         return .wait
     }
 
-    private mutating func noteChallenges(in line: ByteBufferView) {
-        let field = String(decoding: line, as: UTF8.self).lowercased().split(separator: ":", maxSplits: 1)
-        guard field.count == 2, field[0] == "proxy-authenticate" else { return }
-        let challenges = field[1].split(separator: ",")
-        self.schemes.formUnion(challenges.compactMap { $0.split(whereSeparator: \.isWhitespace).first.map(String.init) })
+    /// Judges the start line at once, because another protocol's greeting is followed by no empty line.
+    private mutating func readHead() throws(Failure) -> (status: Int, head: HTTPHead)? {
+        do {
+            guard let line = try self.parser.startLine(in: self.input) else { return nil }
+            let status: Int = try self.status ?? Self.status(in: line)
+            self.status = status
+            return try self.parser.read(from: &self.input).map { (status, $0) }
+        } catch let failure as Failure {
+            throw failure
+        } catch {
+            throw Failure("its response is too long")
+        }
     }
 
-    private func authenticationFailure(_ status: Int) -> Failure {
-        guard self.schemes.isEmpty || self.schemes.contains("basic") else {
-            let offered = ["NTLM", "Negotiate"].filter { self.schemes.contains($0.lowercased()) }.joined(separator: " and ")
+    private func authenticationFailure(_ status: Int, _ head: HTTPHead) -> Failure {
+        let challenges: [Substring] = head.values("proxy-authenticate").flatMap { $0.split(separator: ",") }
+        let schemes: [Substring] = challenges.compactMap { $0.split(separator: " ").first }
+        guard schemes.isEmpty || schemes.contains("basic") else {
+            let offered = ["NTLM", "Negotiate"].filter { schemes.contains($0.lowercased()[...]) }.joined(separator: " and ")
             guard !offered.isEmpty else { return Failure("it does not offer Basic authentication; enable that on the proxy") }
             return Failure(
                 "it offers only \(offered) authentication; run a local relay such as cntlm or px, and use that as the proxy")
@@ -137,22 +138,9 @@ package struct ProxyHandshake: Sendable {
         return self.hasSentBasicCredentials ? .passwordRefused("authentication failed (HTTP \(status))") : Self.credentialsMissing
     }
 
-    /// Without its line break. Read bytes stay in `input`, so its indices count from the start of the response.
-    private mutating func readLine() throws(Failure) -> ByteBufferView? {
-        let view = self.input.readableBytesView
-        let end = view.firstIndex(of: UInt8(ascii: "\n"))
-        guard end ?? view.endIndex < Self.longestResponse else { throw Failure("its response is too long") }
-        guard let end else { return nil }
-        self.input.moveReaderIndex(to: end + 1)
-        return view[..<end].last == UInt8(ascii: "\r") ? view[..<(end - 1)] : view[..<end]
-    }
-
     /// Throws for a failure, unless it is one of authentication, which the header fields explain.
-    private static func status(in line: ByteBufferView) throws(Failure) -> Int {
-        let words = line.split(separator: UInt8(ascii: " "), maxSplits: 2)
-        guard line.starts(with: "HTTP/1.".utf8), words.count > 1, let status = Int(String(decoding: words[1], as: UTF8.self)),
-            (100...599).contains(status)
-        else { throw Self.mismatch("HTTP") }
+    private static func status(in line: String) throws(Failure) -> Int {
+        guard let status = HTTPHead.statusCode(in: line) else { throw Self.mismatch("HTTP") }
         switch status {
         case ..<300, 401, 407: return status
         case 403, 405: throw Failure("it forbids CONNECT to this host or port (HTTP \(status)); allow it, or use port 443")

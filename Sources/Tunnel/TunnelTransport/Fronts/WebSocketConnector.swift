@@ -84,6 +84,7 @@ private final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandl
     private var opened: EventLoopPromise<any Channel>?
     private var timer: Scheduled<Void>?
     private var received = ByteBuffer()
+    private var parser = HTTPHead.Parser()
 
     init(url: HostPort, path: String, headers: [String: Secret], limit: TimeAmount, _ opened: EventLoopPromise<any Channel>) {
         self.url = url
@@ -111,10 +112,9 @@ private final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandl
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard self.opened != nil else { return }
-        let searched = self.received.readableBytes
         self.received.writeImmutableBuffer(self.unwrapInboundIn(data))
         do {
-            guard let response = try HTTPHead.read(from: &self.received, searched: searched) else { return }
+            guard let response = try self.parser.read(from: &self.received) else { return }
             if let path = try WebSocketHandshake.redirect(in: response, from: self.url, path: self.path) {
                 self.fail(Redirect(path: path), context)
                 return
