@@ -1,3 +1,4 @@
+import Addresses
 import Glibc
 import Logging
 import Testing
@@ -68,17 +69,14 @@ import Testing
         #expect(error?.description.contains("107 bytes") == true)
     }
 
-    @Test func tcpAddressesInUseAndNonsense() throws {
-        let first = try AdminListener.tcp("127.0.0.1:0")
+    @Test func aTCPAddressInUse() throws {
+        let first = try AdminListener.tcp(.anyLoopbackPort)
         defer { first.discard() }
         #expect(first.place.hasPrefix("127.0.0.1:") && first.place != "127.0.0.1:0")
         #expect(first.allowsActions == false)
-        let error = #expect(throws: AdminListenerError.self) { _ = try AdminListener.tcp(first.place) }
+        let taken = try #require(HostPort(first.place))
+        let error = #expect(throws: AdminListenerError.self) { _ = try AdminListener.tcp(taken) }
         #expect(error?.exitCode == 75)
-        for nonsense in ["17080", "127.0.0.1:", "127.0.0.1:99999", "127.0.0.1:-1"] {
-            let error = #expect(throws: AdminListenerError.self) { _ = try AdminListener.tcp(nonsense) }
-            #expect(error?.exitCode == 78)
-        }
     }
 
     @Test func aNewServerServesAnInheritedSocketAndLeavesItsFile() async throws {
@@ -123,4 +121,8 @@ import Testing
             }
         }
     }
+}
+
+extension HostPort {
+    static let anyLoopbackPort = HostPort(unchecked: .address(.loopback), port: 0)
 }

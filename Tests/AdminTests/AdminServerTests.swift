@@ -70,7 +70,7 @@ final class FakeSource: AdminSource {
             let registry = MetricsRegistry()
             registry.counter("test_total").increment(by: 5)
             let unix = try AdminListener.unix(path: socket)
-            let tcp = try AdminListener.tcp("127.0.0.1:0")
+            let tcp = try AdminListener.tcp(.anyLoopbackPort)
             let server = AdminServer(source: source, registry: registry, listeners: [unix, tcp], limits: limits, logger: quiet)
             let running = Task { try await server.run() }
             let result: Result<Void, any Error>

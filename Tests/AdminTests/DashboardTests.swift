@@ -25,7 +25,7 @@ import Testing
         password: AdminServer.Password? = nil, _ body: (AdminClient, _ tcp: String) async throws -> Void
     ) async throws {
         try await withDirectory { directory in
-            let listeners: [AdminListener] = [try .unix(path: directory + "/s.sock"), try .tcp("127.0.0.1:0")]
+            let listeners: [AdminListener] = [try .unix(path: directory + "/s.sock"), try .tcp(.anyLoopbackPort)]
             let events = RecentEvents()
             events.recording(quiet).warning("peer is dead")
             let server = AdminServer(
@@ -92,7 +92,7 @@ import Testing
     @Test func theProxyOnlyReadsAndOnlyBelowItsToken() async throws {
         try await withDaemon { client, _ in
             let proxy = DashboardProxy { try await client.list($0, $1 ?? ListQuery()) }
-            let listener = try AdminListener.tcp("127.0.0.1:0")
+            let listener = try AdminListener.tcp(.anyLoopbackPort)
             let (place, root) = (listener.place, "/\(proxy.token)")
             try await serving(AdminServer(proxy, listener: listener, logger: quiet)) {
                 let expected = [

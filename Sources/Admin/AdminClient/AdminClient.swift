@@ -1,5 +1,6 @@
 import AdminModel
 import AsyncHTTPClient
+import Foundation
 import Glibc
 import NIOCore
 import NIOHTTP1
@@ -100,7 +101,7 @@ package struct AdminClient: Sendable {
 
     /// Only test builds support it; see ``AdminLifecycle``.
     package func injectFault(_ fault: String) async throws -> ActionResult {
-        try await post("/v1/faults/\(Self.pathSegment(fault))")
+        try await post("/v1/faults/\(fault.percentEncoded)")
     }
 
     /// See ``AdminLifecycle``.
@@ -109,13 +110,13 @@ package struct AdminClient: Sendable {
     }
 
     package func evict(client: String) async throws -> ActionResult {
-        try await post("/v1/clients/\(Self.pathSegment(client))/evict")
+        try await post("/v1/clients/\(client.percentEncoded)/evict")
     }
 
     package func release(port: UInt16) async throws -> ActionResult { try await post("/v1/ports/\(port)/release") }
 
     package func move(client: String, to peer: String) async throws -> ActionResult {
-        try await post("/v1/clients/\(Self.pathSegment(client))/move", MoveRequest(peer: peer), timeout: timeout)
+        try await post("/v1/clients/\(client.percentEncoded)/move", MoveRequest(peer: peer), timeout: timeout)
     }
 
     /// The daemon waits up to 15 s for a leader to apply the change.
@@ -179,13 +180,7 @@ package struct AdminClient: Sendable {
         let parameters =
             "filter=\(query.filter.percentEncoded)&offset=\(query.offset)" + (query.limit.map { "&limit=\($0)" } ?? "")
             + (query.after.map { "&after=\($0.percentEncoded)" } ?? "")
-        let answer = try await request("/v1/\(resource)?\(parameters)", .GET, body: nil, timeout: timeout)
-        guard answer.total != nil else {
-            throw AdminClientError(
-                description: "this daemon is too old to filter and page its lists; upgrade it to \(Version.current)", exitCode: 69
-            )
-        }
-        return answer
+        return try await request("/v1/\(resource)?\(parameters)", .GET, body: nil, timeout: timeout)
     }
 
     /// `list` for `/v1/workers`. It asks for one page at a time, so that the timeout does not limit the size of the fleet.
@@ -335,26 +330,11 @@ package struct AdminClient: Sendable {
         default: 69
         }
     }
-
-    private static func pathSegment(_ text: String) -> String {
-        text.percentEncoded
-    }
 }
 
 extension String {
-    /// Everything but letters, digits, `-`, `.` and `_` as `%XX`.
-    var percentEncoded: String {
-        var out = ""
-        for byte in utf8 {
-            switch byte {
-            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-                UInt8(ascii: "0")...UInt8(ascii: "9"),
-                UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"):
-                out.unicodeScalars.append(Unicode.Scalar(byte))
-            default:
-                out += "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16, uppercase: true)
-            }
-        }
-        return out
-    }
+    private static let unescaped: CharacterSet = .alphanumerics.union(CharacterSet(charactersIn: "-._"))
+
+    /// For a host, a path segment or a query value. Foundation fails only for invalid Unicode, which a `String` cannot hold.
+    var percentEncoded: String { addingPercentEncoding(withAllowedCharacters: Self.unescaped) ?? "" }
 }

@@ -1,6 +1,8 @@
+import Addresses
 import Glibc
 import NIOCore
 import Support
+import TunnelTransport
 
 /// A bound listening socket of the admin API.
 ///
@@ -42,28 +44,28 @@ package struct AdminListener: Sendable {
         return AdminListener(descriptor: descriptor, place: path, allowsActions: true, file: SocketFile(path: path))
     }
 
-    /// Binds a TCP address, `host:port` or `[v6]:port`, for the read-only endpoints.
-    package static func tcp(_ address: String) throws -> AdminListener {
-        let (host, port) = try split(address)
+    /// Binds a TCP address for the read-only endpoints. With port 0, the system chooses one.
+    package static func tcp(_ address: HostPort) throws -> AdminListener {
+        let host: String = address.host.description
         let socketAddress: SocketAddress
         do {
-            socketAddress = try SocketAddress.makeAddressResolvingHost(host, port: port)
+            socketAddress = try SocketAddress.makeAddressResolvingHost(host, port: address.port)
         } catch {
             throw AdminListenerError(description: "admin.addr: cannot resolve \(PrintableText.clean(host))", exitCode: 69)
         }
         let flags = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
         let descriptor = socket(socketAddress.protocol == .inet6 ? AF_INET6 : AF_INET, flags, 0)
-        guard descriptor >= 0 else { throw failure("cannot open a socket for", address, errno) }
+        guard descriptor >= 0 else { throw failure("cannot open a socket for", "\(address)", errno) }
         var on: CInt = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, socklen_t(MemoryLayout<CInt>.size))
         let bound = socketAddress.withSockAddr { bind(descriptor, $0, socklen_t($1)) }
         guard bound == 0, listen(descriptor, 64) == 0 else {
             let code = errno
             close(descriptor)
-            throw failure("cannot listen at", address, code)
+            throw failure("cannot listen at", "\(address)", code)
         }
-        return AdminListener(
-            descriptor: descriptor, place: localPlace(descriptor) ?? address, allowsActions: false, file: nil, host: host)
+        let place: String = ListeningSocket.address(of: descriptor).flatMap(Self.hostAndPort) ?? "\(address)"
+        return AdminListener(descriptor: descriptor, place: place, allowsActions: false, file: nil, host: host)
     }
 
     /// Adopts a listening socket from socket activation or from the previous process.
@@ -72,19 +74,11 @@ package struct AdminListener: Sendable {
     ///   - file: the path to remove at shutdown; nil leaves the file in place.
     ///   - host: the configured host of a TCP address.
     package static func inherited(_ descriptor: CInt, file: String? = nil, host: String? = nil) throws -> AdminListener {
-        var family: sa_family_t = 0
-        var address = sockaddr_storage()
-        var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
-        let result = withUnsafeMutablePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                let result = getsockname(descriptor, $0, &size)
-                family = $0.pointee.sa_family
-                return result
-            }
+        guard let address = ListeningSocket.address(of: descriptor) else {
+            throw failure("cannot use the inherited descriptor", "\(descriptor)", errno)
         }
-        guard result == 0 else { throw failure("cannot use the inherited descriptor", "\(descriptor)", errno) }
-        let isUnix = Int32(family) == AF_UNIX
-        let place = isUnix ? "inherited Unix socket" : localPlace(descriptor) ?? "inherited socket"
+        let isUnix: Bool = address.protocol == .unix
+        let place: String = Self.hostAndPort(address) ?? "inherited Unix socket"
         return AdminListener(
             descriptor: descriptor, place: file ?? place, allowsActions: isUnix, file: file.flatMap { SocketFile(path: $0) },
             host: host)
@@ -120,38 +114,9 @@ package struct AdminListener: Sendable {
             exitCode: code == EADDRINUSE ? 75 : 69)
     }
 
-    private static func split(_ address: String) throws -> (host: String, port: Int) {
-        guard let colon = address.lastIndex(of: ":"), let port = UInt16(address[address.index(after: colon)...]) else {
-            throw AdminListenerError(
-                description: "admin.addr: \(PrintableText.clean(address)) is not host:port, such as 127.0.0.1:17080", exitCode: 78
-            )
-        }
-        let host = address[..<colon]
-        let bare = host.hasPrefix("[") && host.hasSuffix("]") ? host.dropFirst().dropLast() : host
-        return (String(bare), Int(port))
-    }
-
-    /// `host:port` that a TCP socket is bound to, with the port the system chose if 0 was asked for.
-    private static func localPlace(_ descriptor: CInt) -> String? {
-        var address = sockaddr_storage()
-        var size = socklen_t(MemoryLayout<sockaddr_storage>.size)
-        return withUnsafeMutablePointer(to: &address) { pointer -> String? in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { raw -> String? in
-                guard getsockname(descriptor, raw, &size) == 0 else { return nil }
-                var host = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-                var port = [CChar](repeating: 0, count: 16)
-                let flags = NI_NUMERICHOST | NI_NUMERICSERV
-                guard getnameinfo(raw, size, &host, socklen_t(host.count), &port, socklen_t(port.count), flags) == 0 else {
-                    return nil
-                }
-                let name = text(host)
-                let number = text(port)
-                return name.contains(":") ? "[\(name)]:\(number)" : "\(name):\(number)"
-            }
-        }
-    }
-
-    private static func text(_ characters: [CChar]) -> String {
-        String(decoding: characters.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    /// Nil for a Unix socket.
+    private static func hostAndPort(_ address: SocketAddress) -> String? {
+        guard let text = address.ipAddress, let host = IPAddress(text), let port = address.port else { return nil }
+        return HostPort(unchecked: .address(host), port: port).description
     }
 }
