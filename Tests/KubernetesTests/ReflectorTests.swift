@@ -91,11 +91,4 @@ func decode<Value: Decodable>(_ json: String, as type: Value.Type = Value.self) 
         #expect(throws: APIError.self) { try self.reflector.received(page) }
         #expect(self.reflector.next == .list(continueToken: nil))
     }
-
-    @Test func linesAreFoundAcrossPiecesAndAreBounded() throws {
-        var lines = LineSplitter(limit: 4)
-        #expect(try lines.feed("ab".utf8).isEmpty)
-        #expect(try lines.feed("c\n\nde\nf".utf8) == [Data("abc".utf8), Data("de".utf8)])
-        #expect(throws: APIError.self) { try lines.feed("ghij".utf8) }
-    }
 }

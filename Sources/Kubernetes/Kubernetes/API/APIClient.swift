@@ -11,6 +11,8 @@ struct APIClient: Sendable {
 
     static let pageSize = 500
     private static let largestPage = 256 << 20
+    /// etcd stores objects of up to 1.5 MiB, and JSON is several times longer.
+    private static let largestEvent: Int = 16 << 20
     /// The apiserver ends a watch after this long, so a connection that is silent for longer is dead.
     private static let watchSeconds: Int64 = 60
 
@@ -59,11 +61,12 @@ struct APIClient: Sendable {
                 ("timeoutSeconds", "\(Self.watchSeconds)"),
             ])
         onOpen()
-        var lines = LineSplitter()
-        for try await bytes in body {
-            for line in try lines.feed(bytes.readableBytesView) {
-                try onEvent(try JSONDecoder().decode(WatchEvent<Object>.self, from: line))
+        do {
+            for try await line in body.splitLines(maximumBufferSize: Self.largestEvent) {
+                try onEvent(try JSONDecoder().decode(WatchEvent<Object>.self, from: Data(line.readableBytesView)))
             }
+        } catch is ByteToMessageDecoderError.PayloadTooLargeError {
+            throw APIError("a watch event is longer than \(Self.largestEvent) bytes")
         }
     }
 

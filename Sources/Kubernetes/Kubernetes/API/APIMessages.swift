@@ -85,25 +85,3 @@ extension WatchEvent: Decodable {
         }
     }
 }
-
-/// Cuts the body of a watch into its events, one JSON document a line.
-package struct LineSplitter: Sendable {
-    private var partial = Data()
-    private let limit: Int
-
-    /// - Parameter limit: the longest line. etcd stores objects of up to 1.5 MiB, and JSON is several times longer.
-    package init(limit: Int = 16 << 20) { self.limit = limit }
-
-    package mutating func feed(_ bytes: some Collection<UInt8>) throws(APIError) -> [Data] {
-        var lines: [Data] = []
-        for (index, piece) in bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
-            if index > 0, !self.partial.isEmpty {
-                lines.append(self.partial)
-                self.partial = Data()
-            }
-            self.partial.append(contentsOf: piece)
-            guard self.partial.count <= self.limit else { throw APIError("a watch event is longer than \(self.limit) bytes") }
-        }
-        return lines
-    }
-}
