@@ -10,14 +10,13 @@ extension EnrolmentBackup {
     /// for each, however short it is.
     private static let valueLimit: Int = 1_000_000
 
-    /// Accepts a byte order mark.
     package init(reading bytes: [UInt8]) throws(Unreadable) {
         guard bytes.contains(where: { $0 > 0x20 }) else { throw Unreadable(description: "it is empty") }
         guard bytes.count <= Self.sizeLimit, Self.isWithinValueLimit(bytes) else {
             throw Unreadable(description: "it is larger than any export")
         }
         do { self = try AdminJSON.decode(EnrolmentBackup.self, from: bytes) } catch {
-            throw Unreadable(description: Self.describe(error) ?? JSONSyntax.firstError(in: bytes) ?? "it is not JSON in UTF-8")
+            throw Unreadable(description: Self.describe(error))
         }
     }
 
@@ -31,8 +30,7 @@ extension EnrolmentBackup {
         return ",:[{".utf8.reduce(0) { $0 + counts[Int($1)] } <= Self.valueLimit
     }
 
-    /// Nil for a syntax error.
-    private static func describe(_ error: any Error) -> String? {
+    private static func describe(_ error: any Error) -> String {
         switch error {
         case DecodingError.keyNotFound(let key, let context): self.at(context.codingPath + [key], "it is missing")
         case DecodingError.valueNotFound(_, let context): self.at(context.codingPath, "it is null")
@@ -41,7 +39,8 @@ extension EnrolmentBackup {
             self.at(context.codingPath, "expected a time such as 2026-01-31T09:05:07Z")
         case DecodingError.dataCorrupted(let context) where context.debugDescription.contains("Base64"):
             self.at(context.codingPath, "it is not valid base64")
-        default: nil
+        // On Linux, the decoder tells neither which of these it is nor where.
+        default: "it is truncated, is not JSON in UTF-8, or has a number that is not a whole one from 0 to \(UInt32.max)"
         }
     }
 

@@ -1,1 +1,0 @@
-../../../Sources/Admin/AdminModel/JSONSyntax.swift
