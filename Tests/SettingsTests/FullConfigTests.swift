@@ -155,8 +155,6 @@ import Testing
                 - {name: ssh, target: "127.0.0.1:22", remote_port: 20022}
               addresses: ["10.1.0.5", "k8s-worker-01"]
               routes: []
-              mirror_addresses: false
-              mirror_allow: ["10.0.0.0/24"]
               heartbeat_interval: 500ms
               heartbeat_timeout: 2s
               server_pins: ["\(strongToken)"]
@@ -190,7 +188,7 @@ import Testing
         #expect(!client.isLowLatency)
         #expect(
             checked.notices.map(\.rendered) == [
-                "config.yaml:26: client.log_lang: messages are English; log_lang has no effect"
+                "config.yaml:24: client.log_lang: messages are English; log_lang has no effect"
             ])
     }
 

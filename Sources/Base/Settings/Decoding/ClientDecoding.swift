@@ -155,14 +155,6 @@ struct ClientDecoder {
         report.duplicates(addresses, what: "the address", hint: "remove one of the two", same: ==)
         settings.addresses = addresses.map(\.value)
         settings.routes = section.list("routes", .cidr, most: Bounds.claims)?.map(\.value) ?? []
-        // Files written for 0.1.0 may have these two keys, which never had an effect.
-        if section.value("mirror_addresses", .boolean) == true {
-            report.problem(
-                section.line(of: "mirror_addresses"), section.keyPath("mirror_addresses"),
-                "this key was replaced by interception",
-                "remove it and write kubernetes: {}")
-        }
-        _ = section.list("mirror_allow", .cidr)
         let pins = section.list("server_pins", .pin) ?? []
         report.duplicates(pins, what: "the pin", hint: "remove one of the two", same: ==)
         if section.isNull("server_pins") {

@@ -26,9 +26,9 @@ enum ShareableKeys {
         kubernetes.distribution kubernetes.lan_hosts.address kubernetes.lan_hosts.ports
         kubernetes.interfaces.pods kubernetes.interfaces.containers kubernetes.interfaces.lan kubernetes.interfaces.outside
         egress.socket egress.allow_uids egress.addr egress.client_names egress.direct
-        server_addr server_addrs passive listen links server_name source_address interface addresses routes mirror_addresses
+        server_addr server_addrs passive listen links server_name source_address interface addresses routes
         remote_doctor redundancy.workers redundancy.quorum
-        mirror_allow local_ports remote_port health_check_interval heartbeat_interval heartbeat_timeout
+        local_ports remote_port health_check_interval heartbeat_interval heartbeat_timeout
         forwards.listen forwards.service forwards.protocol
         exposures.bind exposures.allow_bind exposures.ports exposures.name exposures.target exposures.remote_port
         exposures.protocol exposures.allow_from exposures.idle_timeout exposures.proxy_protocol

@@ -9,19 +9,19 @@ package struct SharedSettings: Sendable, Equatable {
     package var clients: [ClientPolicy]?
     package var ports: [PortRange]?
     package var allowBind: [IPAddress]?
-    /// `kubernetes.allow_ports`; nil without the section `kubernetes`, which versions before 0.4.0 reject.
+    /// `kubernetes.allow_ports`; nil without the section `kubernetes`.
     package var nodePorts: [PortRange]?
     /// `kubernetes.direct_links`.
     package var directLinks: Bool?
-    /// `kubernetes.pod_ports`, which versions before 0.5.0 reject.
+    /// `kubernetes.pod_ports`.
     package var podPorts: Bool?
-    /// `kubernetes.prefer_networks` and `avoid_networks`, likewise. Nil without either key.
+    /// `kubernetes.prefer_networks` and `avoid_networks`. Nil without either key.
     package var networks: NetworkPreferences?
-    /// `kubernetes.lan_hosts`, which versions before 0.6.0 reject.
+    /// `kubernetes.lan_hosts`.
     package var lanHosts: [LANHost]?
-    /// `kubernetes.distribution`, which they reject too. Without it, the control plane's Nodes tell.
+    /// `kubernetes.distribution`. Without it, the control plane's Nodes tell.
     package var distribution: Distribution?
-    /// `redundancy`, which versions before 0.8.0 reject.
+    /// `redundancy`.
     package var redundancy: Redundancy?
 
     /// What should outlast the loss of one controller. The two are apart, so that accepting two voters hides nothing about workers.
