@@ -28,7 +28,9 @@ import Testing
         """
 
     private func load(_ bytes: some Sequence<UInt8>) throws -> Kubeconfig {
-        let files = Files(contents: ["/k/config": Array(bytes), "/k/token": Array("\u{feff}abc\r\n".utf8)])
+        let files = Files(contents: [
+            "/k/config": Array(bytes), "/k/token": Array("\u{feff}abc\r\n".utf8), "/k/latin1": [0x61, 0xE9],
+        ])
         return try Kubeconfig.load(path: "/k/config", files: files)
     }
 
@@ -82,9 +84,10 @@ import Testing
             ("name: u\n", "name:\u{a0}u\n", "8: the line contains a no-break space"),
             ("    token", "\u{a0}\u{a0}token", "10: the line contains a no-break space"),
             ("hunter2", "[hunter2]", "10: users[0].user.token: expected text"),
-            ("hunter2", "hunter2\n    token: hunter2", "11: users[0].user.token: duplicate key, also on line 10"),
+            ("hunter2", "hunter2\n    token: hunter2", "10: \"token\": this key is repeated later in its mapping"),
             ("t: second", "t: third", "1: current-context: contexts has no entry \"third\"; name one of \"first\", \"second\""),
             ("t: second", "t: first", "2: contexts[0].context.cluster: clusters has no entry \"x\"; name one of \"c\""),
+            ("token: hunter2", "tokenFile: latin1", "10: users[0].user.tokenFile: it is not UTF-8 text"),
             ("- name: u", "  name: u", "7: users: expected a list"),
         ] as [(String, String, String)])
     func anErrorSaysWhereAndWhyWithoutTheSecret(old: String, new: String, expected: String) {

@@ -52,6 +52,9 @@ import Testing
         "w1# sudo /usr/bin/gotunnelctl\u{a0}join gtj1_abc-def && kubeadm join", "Please run gtj1_abc-def.\n\nThanks, IT",
         "> join gt\n> j1_ab\n> > c-def --proxy none", "AB> gtj1_abc\nAB> -def", "_gtj1_abc-def_", "gtj1_abc=\n-def-- \nIT",
         "They start with gtj1_ like this: gtj1_abc-def", "join gtj1_ab\nSent from my phone\nc-def",
+        // UTF-16 and Windows-1252, decoded as UTF-8.
+        "\u{fffd}\u{fffd}" + "join gtj1_abc\r\n-def\r\n".unicodeScalars.map { "\($0)\0" }.joined(),
+        "\u{fffd}gtj1_abc-def\u{fffd}",
     ])
     func pastedInvitations(text: String) {
         #expect(PastedInvitation.extract(from: text) { $0 == "gtj1_abc-def" } == "gtj1_abc-def")

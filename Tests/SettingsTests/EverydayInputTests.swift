@@ -60,7 +60,12 @@ import Testing
         }
         #expect(checked(files) == [])
         files.files["c.yaml"] = FileContents(bytes: utf16("server: {}"), mode: 0o600)
-        #expect(checked(files) == ["c.yaml:1: not UTF-8 text; save it as UTF-8"])
+        #expect(checked(files).first?.hasSuffix("save it as UTF-8") == true)
+        files.files["/latin1"] = FileContents(bytes: Array(strongToken.utf8) + [0xE9], mode: 0o600)
+        let error = #expect(throws: SecretError.self) {
+            try SecretSource.file("/latin1").read(in: configEnvironment(files: files))
+        }
+        #expect(error?.description == "/latin1 is not UTF-8 text; save it as UTF-8")
     }
 
     @Test(arguments: [

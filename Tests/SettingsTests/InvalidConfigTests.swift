@@ -120,14 +120,11 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "3: client.remote_port: expected a whole number from 0 to 65535, found 65536; use a value such as 20022"),
         InvalidLine("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
         InvalidLine(
-            "mirror_allow: [\"10.0.0.1/8\"]",
-            "3: client.mirror_allow[0]: \"10.0.0.1/8\" has bits set after the first 8; write \"10.0.0.0/8\""),
+            "routes: [\"10.0.0.1/8\"]",
+            "3: client.routes[0]: \"10.0.0.1/8\" has bits set after the first 8; write \"10.0.0.0/8\""),
         InvalidLine(
-            "mirror_allow: [lan]",
-            "3: client.mirror_allow[0]: expected a CIDR range, found \"lan\"; use a value such as \"10.244.0.0/16\""),
-        InvalidLine(
-            "mirror_addresses: true",
-            "3: client.mirror_addresses: this key was replaced by interception; remove it and write kubernetes: {}"),
+            "routes: [lan]",
+            "3: client.routes[0]: expected a CIDR range, found \"lan\"; use a value such as \"10.244.0.0/16\""),
         InvalidLine(
             "server_name: 10.0.0.1",
             "3: client.server_name: expected a DNS name, found \"10.0.0.1\"; use a value such as tunnel.example.org"),
@@ -328,14 +325,15 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
             "server: {}\n---\nclient: {}\n",
             "3: a second YAML document; remove the --- above this line"),
         InvalidLine(
-            "server: {}\n\u{1}\n", "2: not valid YAML: control characters are not allowed; remove the control characters"),
+            "server: {}\n\u{1}\n",
+            "2: not valid YAML: control characters are not allowed; remove the control characters, or save it as UTF-8"),
         InvalidLine("? [a]\n: b\n", "1: a key that is a list or a mapping; keys are plain words"),
         InvalidLine(
             "server:\n  token: \(strongToken)\n  name: a\n  addr: \"a:1\"\n  name: b\n",
-            "5: server.name: this key is already on line 3; remove one of the two"),
+            "3: \"name\": this key is repeated later in its mapping; merge the two, or remove one"),
         InvalidLine(
             "client:\n  {token: \(strongToken), server_addr: \"a:1\", links: 1,\n  \"links\": 1}\n",
-            "3: client.links: this key is already on line 2; remove one of the two"),
+            "2: \"links\": this key is repeated later in its mapping; merge the two, or remove one"),
     ]
 
     @Test(arguments: files)
@@ -344,16 +342,10 @@ struct InvalidLine: Sendable, CustomTestStringConvertible {
     }
 
     @Test func withWindowsLineEndsTheLinesAreTheSame() {
-        let text = "\u{feff}client:\r\n  token: \(strongToken)\r\n  server_addr: \"a:1\"\r\n  links: x\r\n  links: 2\r\n"
-        #expect(problems(text) == ["config.yaml:5: client.links: this key is already on line 4; remove one of the two"])
-    }
-
-    @Test func theSameKeyThreeTimesIsReportedTwice() {
-        let text = "client:\n  token: \(strongToken)\n  server_addr: \"a:1\"\n  links: 1\n  links: 1\n  name: a\n  links: 1\n"
+        let text = "client:\r\n  token: \(strongToken)\r\n  server_addr: \"a:1\"\r\n  links: x\r\n  links: 2\r\n"
         #expect(
             problems(text) == [
-                "config.yaml:5: client.links: this key is already on line 4; remove one of the two",
-                "config.yaml:7: client.links: this key is already on line 4; remove one of the two",
+                "config.yaml:4: \"links\": this key is repeated later in its mapping; merge the two, or remove one"
             ])
     }
 

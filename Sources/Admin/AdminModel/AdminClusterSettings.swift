@@ -49,7 +49,7 @@ package struct SettingsDocument: Codable, Sendable, Equatable {
 
     /// From `fileText` after an editor has saved it, or from any other file.
     package init(fileText: String, defaultRevision: UInt64) {
-        var lines = fileText.trimmingPrefix("\u{feff}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        var lines = fileText.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         // An editor or a linter may have put `---` or a comment above it.
         let header: Substring? = lines.firstIndex { $0.drop { "- \t".contains($0) }.hasPrefix(Self.revisionPrefix) }.map {
             lines.remove(at: $0)

@@ -1,4 +1,5 @@
 import Glibc
+import Support
 
 /// Small files that hold secrets and identities. Reads are bounded and check permissions; writes are atomic.
 package struct StateFile: Sendable {
@@ -12,6 +13,14 @@ package struct StateFile: Sendable {
 
     /// The contents, with U+FFFD for what is not UTF-8.
     package var text: String { String(decoding: bytes, as: UTF8.self) }
+
+    /// The contents of a file that a person may have saved from an editor.
+    package func editedText() throws(StateProblem) -> String {
+        guard let text = String(fileBytes: bytes) else {
+            throw StateProblem(.damaged, at: path, "is not UTF-8 text", hint: "save it as UTF-8")
+        }
+        return text
+    }
 
     /// The default size limit, in bytes.
     package static let maximumSize = 256 * 1024

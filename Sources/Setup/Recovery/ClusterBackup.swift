@@ -96,7 +96,12 @@ package struct ClusterBackup: Codable, Sendable {
     /// - Parameter name: of the file, for the message.
     package init(parsing bytes: [UInt8], name: String) throws(SetupError) {
         func refusal(_ reason: String) -> SetupError { SetupError(.usage, "\(name) \(reason)") }
-        let text: [UInt8] = TextEncoding.decode(bytes).map { Array($0.utf8) } ?? bytes
+        guard let decoded = String(fileBytes: bytes) else {
+            let notText: String =
+                "is damaged, encrypted or not from gotunnelctl backup, which writes text; decrypt it, or use another copy"
+            throw refusal(Self.describe(packed: bytes) ?? notText)
+        }
+        let text = [UInt8](decoded.utf8)
         let lines: [ArraySlice<UInt8>] = text.split(maxSplits: 2) { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
         guard let first = lines.first, first.starts(with: Self.signature.utf8) else {
             throw refusal(Self.describe(foreign: text))
@@ -125,6 +130,12 @@ package struct ClusterBackup: Codable, Sendable {
     /// Says what a file without the signature is, because a backup job may have packed it, or failed to fill it.
     private static func describe(foreign bytes: [UInt8]) -> String {
         guard bytes.contains(where: { $0 > 0x20 }) else { return "is empty; use another copy, and check what wrote this one" }
+        let isJSON: Bool = bytes.first == UInt8(ascii: "{")
+        let remedy: String = isJSON ? "for an enrolment export, use gotunnelctl enrolment import" : "name a file that it wrote"
+        return Self.describe(packed: bytes) ?? "is not from gotunnelctl backup; \(remedy)"
+    }
+
+    private static func describe(packed bytes: [UInt8]) -> String? {
         let packers: [(magic: [UInt8], offset: Int, command: String)] = [
             ([0x1F, 0x8B], 0, "gzip -d"), ([0x28, 0xB5, 0x2F, 0xFD], 0, "zstd -d"), ([0xFD, 0x37, 0x7A, 0x58], 0, "xz -d"),
             ([0x42, 0x5A, 0x68], 0, "bzip2 -d"), ([0x50, 0x4B, 0x03, 0x04], 0, "unzip"),
@@ -133,9 +144,7 @@ package struct ClusterBackup: Codable, Sendable {
         for packer in packers where bytes.dropFirst(packer.offset).starts(with: packer.magic) {
             return "is compressed or an archive; unpack it with \(packer.command), and restore the result"
         }
-        let isJSON: Bool = bytes.first == UInt8(ascii: "{")
-        let remedy: String = isJSON ? "for an enrolment export, use gotunnelctl enrolment import" : "name a file that it wrote"
-        return "is not from gotunnelctl backup; \(remedy)"
+        return nil
     }
 
     /// A backup from a newer version may have keys and formats that this one does not know. A patch release adds none.

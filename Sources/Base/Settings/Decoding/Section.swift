@@ -39,18 +39,6 @@ package final class Section {
                 "write its keys below it, indented")
             return nil
         }
-        for entry in entries {
-            guard let first = entry.firstLine else { continue }
-            // Removing one of two mappings or lists would drop what only that one has.
-            let hint: String =
-                switch entry.value.content {
-                case .mapping, .list: "merge the two"
-                case .text, .nothing: "remove one of the two"
-                }
-            report.problem(
-                entry.line, keyPath(entry.key), "this key is already on \(report.describe(line: first, from: entry.line))",
-                hint)
-        }
     }
 
     /// The path of a key of this section; a key that is not a plain word is quoted, a secret hidden.
@@ -226,7 +214,7 @@ package final class Section {
     /// Every entry of this section as a section of its own, for mappings whose keys are names that the user chose.
     package func named() -> [(key: Found<String>, section: Section)] {
         known = entries.map(\.key)
-        return entries.filter { $0.firstLine == nil }.compactMap { entry in
+        return entries.compactMap { entry in
             let path = keyPath(entry.key)
             guard let section = child(entry.value, path: path, line: entry.line) else { return nil }
             return (Found(value: entry.key, line: entry.line, path: path), section)

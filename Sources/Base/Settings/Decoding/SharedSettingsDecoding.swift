@@ -10,6 +10,7 @@ extension SharedSettings {
     /// because each server has another environment.
     /// - Parameter name: stands for the text in messages.
     package init(parsing text: String, name: String) throws(SettingsError) {
+        let text: String = Self.yaml(inStored: text)
         let report = Report(file: name)
         if text.utf8.count > Self.sizeLimit {
             report.problem(1, nil, "it is larger than \(Self.sizeLimit >> 10) KiB", "use patterns such as worker-* under clients")
@@ -27,6 +28,9 @@ extension SharedSettings {
         }
         try report.throwProblems()
     }
+
+    /// The admin API stores a text as it is posted, so a cluster or an export may hold one that begins with a byte order mark.
+    package static func yaml(inStored text: String) -> String { String(text.trimmingPrefix("\u{feff}")) }
 
     private mutating func decode(_ section: Section) {
         let context = DecodingContext(

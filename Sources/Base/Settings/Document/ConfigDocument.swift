@@ -9,8 +9,6 @@ package struct ConfigDocument {
     static let maximumNodes = 100_000
     /// With ten aliases, a file can grow at most fortyfold while it is composed.
     static let maximumAliases = 10
-    /// Prefixed to a duplicate key, so that the YAML library accepts the mapping and the decoder can report both lines.
-    private static let duplicateMark = "gotunnel-duplicate-key-"
 
     /// The root, or nil when the file cannot be read as YAML (the report says why).
     package static func parse(_ original: String, report: Report) -> ConfigNode? {
@@ -24,40 +22,30 @@ package struct ConfigDocument {
         return converter.convert(root, line: 1, depth: 0)
     }
 
-    /// The text without a byte order mark and with plain line ends, so that line and column count alike here and in the library.
+    /// The text with plain line ends, so that line and column count alike here and in the library.
     private static func normalised(_ text: String) -> String {
         var result = String.UnicodeScalarView()
         var previous: Unicode.Scalar = " "
-        for (index, scalar) in text.unicodeScalars.enumerated() {
+        for scalar in text.unicodeScalars {
             defer { previous = scalar }
-            if index == 0, scalar == "\u{feff}" { continue }
             if scalar == "\n", previous == "\r" { continue }
             result.append(scalar == "\r" ? "\n" : scalar)
         }
         return String(result)
     }
 
-    /// Composes the tree. The library stops at the first duplicate key and reports neither its path nor the second line. So
-    /// the first key of the pair is marked in the text and the file is composed again, until every duplicate is found.
-    private static func compose(_ original: String, report: Report) -> Node? {
-        var text = original
-        for _ in 0..<Report.limit {
-            do {
-                return try soleDocument(in: text, report: report)
-            } catch YamlError.duplicatedKeysInMapping(let keys, let context) {
-                let key = keys.first ?? ""
-                guard let marked = marking(key, line: context.mark.line, column: context.mark.column, in: text) else {
-                    report.problem(context.mark.line, PrintableText.quoted(key), "duplicate key", "remove one")
-                    return nil
-                }
-                text = marked
-            } catch {
-                let syntax = SyntaxHint(error, in: text)
-                report.problem(syntax.line ?? 1, nil, "not valid YAML: \(syntax.text)", syntax.hint)
-                return nil
-            }
+    private static func compose(_ text: String, report: Report) -> Node? {
+        do {
+            return try soleDocument(in: text, report: report)
+        } catch YamlError.duplicatedKeysInMapping(let keys, let context) {
+            // The library marks where the key occurs first.
+            report.problem(
+                context.mark.line, PrintableText.quoted(keys.first ?? ""), "this key is repeated later in its mapping",
+                "merge the two, or remove one")
+        } catch {
+            let syntax = SyntaxHint(error, in: text)
+            report.problem(syntax.line ?? 1, nil, "not valid YAML: \(syntax.text)", syntax.hint)
         }
-        report.problem(1, nil, "more than \(Report.limit) duplicate keys", "remove the duplicates")
         return nil
     }
 
@@ -77,37 +65,6 @@ package struct ConfigDocument {
             report.problem(1, nil, "the file contains no settings", "start from gotunnelctl config example server (or client)")
         }
         return found
-    }
-
-    /// `text` with the mark inserted before the key at a position (1-based, columns in Unicode scalars); nil if the key is
-    /// not there as plain or quoted text.
-    private static func marking(_ key: String, line: Int, column: Int, in text: String) -> String? {
-        // Recomposing for each duplicate is too slow for a huge file, which gets only its first one reported.
-        guard text.utf8.count <= 64 << 10 else { return nil }
-        var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-        guard line >= 1, line <= lines.count, column >= 1 else { return nil }
-        let scalars = Array(lines[line - 1].unicodeScalars)
-        guard column <= scalars.count else { return nil }
-        let isQuoted = scalars[column - 1] == "\"" || scalars[column - 1] == "'"
-        let start = isQuoted ? column : column - 1
-        guard scalars[start...].starts(with: Array(key.unicodeScalars)) else { return nil }
-        // The position makes each mark unique: a key may occur three times.
-        var changed = String.UnicodeScalarView(scalars[..<start])
-        changed.append(contentsOf: "\(duplicateMark)\(line)-\(column)-".unicodeScalars)
-        changed.append(contentsOf: scalars[start...])
-        lines[line - 1] = String(changed)
-        return lines.joined(separator: "\n")
-    }
-
-    /// The key without its duplicate mark, and whether it had one.
-    fileprivate static func unmarked(_ key: String) -> (key: String, wasMarked: Bool) {
-        guard key.hasPrefix(duplicateMark) else { return (key, false) }
-        var rest = key.dropFirst(duplicateMark.count)
-        for _ in 0..<2 {
-            guard let dash = rest.firstIndex(of: "-") else { return (key, false) }
-            rest = rest[rest.index(after: dash)...]
-        }
-        return (String(rest), true)
     }
 
     /// The line of the first alias beyond the limit. It counts more than YAML would (in comments, in quoted text), never fewer:
@@ -178,27 +135,22 @@ extension ConfigDocument {
 
         private mutating func convert(_ mapping: Node.Mapping, line: Int, depth: Int) -> ConfigNode? {
             var entries: [ConfigNode.Entry] = []
-            // A marked key is the earlier one of its pair; the later one, unmarked, is reported and names it.
-            var marked: [String: Int] = [:]
             for (key, value) in mapping {
                 guard case .scalar(let scalar) = key else {
                     report.problem(key.mark?.line ?? line, nil, "a key that is a list or a mapping", "keys are plain words")
                     return nil
                 }
-                let (name, wasMarked) = unmarked(scalar.string)
                 let keyLine = scalar.mark?.line ?? line
                 guard let converted = convert(value, line: keyLine, depth: depth + 1) else { return nil }
-                entries.append(.init(key: name, line: keyLine, value: converted, firstLine: marked[name]))
-                if wasMarked, marked[name] == nil { marked[name] = keyLine }
+                entries.append(.init(key: scalar.string, line: keyLine, value: converted))
             }
             return ConfigNode(content: .mapping(merged(entries)), line: line)
         }
 
         /// Resolves `<<`: a mapping's own keys win, then those of the mappings that it names, in their order.
         private func merged(_ entries: [ConfigNode.Entry]) -> [ConfigNode.Entry] {
-            let merges = entries.filter { $0.key == "<<" }
-            guard merges.count == 1 else { return entries }
-            let sources = if case .list(let items) = merges[0].value.content { items } else { [merges[0].value] }
+            guard let merge = entries.first(where: { $0.key == "<<" }) else { return entries }
+            let sources = if case .list(let items) = merge.value.content { items } else { [merge.value] }
             var result = entries.filter { $0.key != "<<" }
             var keys = Set(result.map(\.key))
             for source in sources {

@@ -8,8 +8,6 @@ package struct ConfigNode {
         /// The line of the key, from 1.
         package let line: Int
         package let value: ConfigNode
-        /// The line of the entry with the same key above it in the same mapping, if there is one.
-        package let firstLine: Int?
     }
 
     package enum Content {

@@ -1,3 +1,5 @@
+import Support
+
 /// A character that a web page or word processor puts in the place of YAML's punctuation, and that looks the same on the screen.
 package struct Lookalike {
     /// For messages, such as "a no-break space (U+00A0)".
@@ -45,7 +47,7 @@ package struct Lookalike {
     /// follow from that point elsewhere; `state_dir` would even accept a path in typographic quotes.
     static func check(_ text: String, report: Report) {
         guard !text.utf8.allSatisfy({ $0 < 0x80 }) else { return }
-        let lines = text.trimmingPrefix("\u{feff}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         let found = lines.enumerated().compactMap { index, line in first(inSyntaxOf: line).map { (line: index + 1, what: $0) } }
         guard let first = found.first else { return }
         let more = found.count > 1 ? ", here and on \(found.count - 1) more line\(found.count > 2 ? "s" : "")" : ""
@@ -54,7 +56,7 @@ package struct Lookalike {
 
     /// Explains why a file in another program's format was refused. Such a file is not checked beforehand, since it may work.
     package static func problem(inFile path: String, files: any FileAccess) -> Problem? {
-        guard let contents = try? files.read(path, limit: 1 << 20), let text = TextEncoding.decode(contents.bytes) else {
+        guard let contents = try? files.read(path, limit: 1 << 20), let text = String(fileBytes: contents.bytes) else {
             return nil
         }
         let report = Report(file: path)

@@ -20,7 +20,8 @@ struct SyntaxHint {
         case YamlError.reader(let problem, let offset, _, let yaml):
             line = offset.map { 1 + yaml.prefix($0).unicodeScalars.count { $0 == "\n" } }
             text = PrintableText.clean(problem)
-            hint = "remove the control characters"
+            // UTF-16 without a byte order mark arrives here too.
+            hint = "remove the control characters, or save it as UTF-8"
         default:
             line = nil
             text = "it cannot be parsed"

@@ -30,14 +30,14 @@ extension ConfigNode {
         switch (self.content, dropIn.content) {
         case (.mapping(var entries), .mapping(let added)):
             for entry in added {
-                guard entry.firstLine == nil, let index = entries.lastIndex(where: { $0.key == entry.key }) else {
+                guard let index = entries.lastIndex(where: { $0.key == entry.key }) else {
                     entries.append(entry)
                     continue
                 }
                 let old = entries[index]
                 let value = entries[index].value.overlaid(by: entry.value)
                 let line: Int = value.line == old.value.line ? old.line : entry.line
-                entries[index] = Entry(key: entry.key, line: line, value: value, firstLine: old.firstLine)
+                entries[index] = Entry(key: entry.key, line: line, value: value)
             }
             return ConfigNode(content: .mapping(entries), line: self.line)
         case (.mapping, .nothing): return self
@@ -57,12 +57,7 @@ extension ConfigNode {
             case .nothing, .text: self.content
             case .list(let items): .list(items.map { $0.shifted(by: offset) })
             case .mapping(let entries):
-                .mapping(
-                    entries.map {
-                        Entry(
-                            key: $0.key, line: $0.line + offset, value: $0.value.shifted(by: offset),
-                            firstLine: $0.firstLine.map { $0 + offset })
-                    })
+                .mapping(entries.map { Entry(key: $0.key, line: $0.line + offset, value: $0.value.shifted(by: offset)) })
             }
         return ConfigNode(content: content, line: self.line + offset, isBlank: self.isBlank)
     }

@@ -99,7 +99,7 @@ package enum SettingsLoader {
         } catch {
             throw SettingsError([Problem(file: path, line: nil, key: nil, message: "cannot be read: \(error)", hint: error.hint)])
         }
-        guard let text = TextEncoding.decode(contents.bytes) else {
+        guard let text = String(fileBytes: contents.bytes) else {
             let line = ConfigFile.lineOfFirstBadByte(contents.bytes)
             throw SettingsError([Problem(file: path, line: line, key: nil, message: "not UTF-8 text", hint: "save it as UTF-8")])
         }
@@ -126,7 +126,7 @@ struct ConfigFile {
     /// Whether it has more than comments and blank lines.
     var hasSettings: Bool {
         text.split(whereSeparator: \.isNewline).contains { line in
-            let rest = line.drop { $0.isWhitespace || $0 == "\u{feff}" }
+            let rest = line.drop(while: \.isWhitespace)
             return !rest.isEmpty && !rest.hasPrefix("#") && rest != "---"
         }
     }

@@ -14,9 +14,8 @@ package enum TokensFile {
         _ path: String, in configEnvironment: ConfigEnvironment, weakAllowed: Bool
     ) throws(SecretError) -> [TokenSettings] {
         let shown = PrintableText.clean(path)
-        guard let text = TextEncoding.decode(try SecretSource.privateBytes(path, in: configEnvironment, limit: largest)) else {
-            throw SecretError(message: "\(shown) is not UTF-8 text", hint: "save it as UTF-8")
-        }
+        let bytes: [UInt8] = try SecretSource.privateBytes(path, in: configEnvironment, limit: largest)
+        let text: String = try SecretSource.text(bytes, from: shown)
         var tokens: [TokenSettings] = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             let words = line.split { $0.isWhitespace || $0 == "," }.prefix { !$0.hasPrefix("#") }.map(String.init)

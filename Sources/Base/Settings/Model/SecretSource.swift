@@ -57,9 +57,16 @@ package enum SecretSource: Sendable, Hashable {
         return path.hasPrefix("/") && !steps.contains("..") && steps.starts(with: directory.split(separator: "/"))
     }
 
+    static func text(_ bytes: [UInt8], from place: String) throws(SecretError) -> String {
+        guard let text = String(fileBytes: bytes) else {
+            throw SecretError(message: "\(place) is not UTF-8 text", hint: "save it as UTF-8")
+        }
+        return text
+    }
+
     private static func checked(_ bytes: [UInt8], from place: String) throws(SecretError) -> Secret {
         let blank: Set<UInt8> = [0x20, 0x09, 0x0a, 0x0d]
-        let decoded = TextEncoding.decode(bytes).map { Array($0.utf8) } ?? bytes
+        let decoded = Array(try Self.text(bytes, from: place).utf8)
         let text = decoded.drop { blank.contains($0) }.reversed().drop { blank.contains($0) }.reversed()
         guard !text.isEmpty else { throw SecretError(message: "\(place) is empty", hint: "run gotunnelctl token new") }
         guard text.allSatisfy({ (0x21...0x7e).contains($0) }) else {

@@ -58,10 +58,10 @@ package struct Kubeconfig: Sendable, Equatable {
         }
         let certificate: Contents? = try reader.contents(of: "client-certificate", in: user)
         config.certificate = certificate?.bytes
-        config.key = try reader.contents(of: "client-key", in: user).map { Self.secret($0.bytes) }
+        config.key = Self.secret(try Self.text(of: reader.contents(of: "client-key", in: user), hint: "save it as PEM"))
         let tokenFile: Contents? = try reader.file(namedBy: user.field("tokenFile"))
         let token: String? = try user.field("token").text()
-        config.token = (tokenFile?.bytes ?? token.map { Array($0.utf8) }).map(Self.secret)
+        config.token = Self.secret(try Self.text(of: tokenFile, hint: "save it as UTF-8") ?? token)
         let hasKeyPair: Bool = config.certificate != nil && config.key != nil
         guard config.token != nil || hasKeyPair else {
             throw user.invalid(
@@ -104,9 +104,16 @@ package struct Kubeconfig: Sendable, Equatable {
         }
     }
 
-    private static func secret(_ bytes: [UInt8]) -> Secret {
-        let text: String = TextEncoding.decode(bytes) ?? String(decoding: bytes, as: UTF8.self)
-        return Secret(text.trimmingCharacters(in: .whitespacesAndNewlines))
+    private static func text(of contents: Contents?, hint: String) throws(Invalid) -> String? {
+        guard let contents else { return nil }
+        guard let text = String(fileBytes: contents.bytes) else {
+            throw contents.field.invalid("it is not UTF-8 text", hint)
+        }
+        return text
+    }
+
+    private static func secret(_ text: String?) -> Secret? {
+        text.map { Secret($0.trimmingCharacters(in: .whitespacesAndNewlines)) }
     }
 
     /// Bytes, and the key that holds them or names their file.
@@ -122,7 +129,7 @@ package struct Kubeconfig: Sendable, Equatable {
                 throw Invalid(
                     Problem(file: self.path, line: nil, key: nil, message: "cannot be read: \(error)", hint: error.hint))
             }
-            guard let text = TextEncoding.decode(bytes) else {
+            guard let text = String(fileBytes: bytes) else {
                 throw Invalid(Problem(file: self.path, line: nil, key: nil, message: "not UTF-8 text", hint: "save it as UTF-8"))
             }
             return try KubeconfigField.root(of: text, file: self.path)

@@ -36,11 +36,9 @@ struct KubeconfigField {
         case .nothing: entry = nil
         case .text, .list: throw self.invalid("expected a mapping (key: value)", Self.example)
         }
-        let field = KubeconfigField(
+        return KubeconfigField(
             file: self.file, path: self.path.isEmpty ? key : "\(self.path).\(key)", line: entry?.line ?? self.line,
             content: entry?.value.content ?? .nothing)
-        if let first = entry?.firstLine { throw field.invalid("duplicate key, also on line \(first)", "remove one") }
-        return field
     }
 
     /// Nil if it is absent or empty.

@@ -173,7 +173,8 @@ struct Join: MachineCommand {
     }
 
     private static func parse(_ bytes: [UInt8]) throws -> Invitation {
-        let text = TextEncoding.decode(bytes) ?? String(decoding: bytes, as: UTF8.self)
+        // An invitation is ASCII, so the words around it may be in any encoding.
+        let text = String(decoding: bytes, as: UTF8.self)
         return try Invitation(parsing: PastedInvitation.extract(from: text) { (try? Invitation(parsing: $0)) != nil })
     }
 }

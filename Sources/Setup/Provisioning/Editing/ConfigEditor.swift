@@ -36,7 +36,7 @@ struct ConfigEditor {
         guard let entries = node.entries, !entries.isEmpty else { return false }
         return zip([line] + entries.map(\.line), entries).allSatisfy { previous, entry in
             previous < entry.line && entry.line <= self.lines.count
-                && self.lines[entry.line - 1].drop { " \"'\u{feff}".contains($0) }.hasPrefix(entry.key)
+                && self.lines[entry.line - 1].drop { " \"'".contains($0) }.hasPrefix(entry.key)
         }
     }
 

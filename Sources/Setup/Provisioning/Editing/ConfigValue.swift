@@ -19,7 +19,7 @@ enum ConfigValue: Equatable, Sendable {
 
     /// Nil unless it is valid YAML.
     init?(parsing text: String) {
-        guard let node = ConfigDocument.parse(text, report: Report(file: "")) else { return nil }
+        guard let node = ConfigDocument.parse(SharedSettings.yaml(inStored: text), report: Report(file: "")) else { return nil }
         self.init(node)
     }
 
