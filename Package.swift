@@ -186,13 +186,14 @@ let package = Package(
             ]),
 
         // Admin
-        library("AdminClient", in: .admin, ["AdminModel", "Support", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
+        library("AdminClient", in: .admin, ["AdminModel", "Support", "TunnelWire", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
         library("AdminModel", in: .admin, ["Support"]),
         library(
             "AdminServer", in: .admin,
             [
-                "AdminModel", "Dashboard", "Instruments", "Support", "Crypto", "DequeModule", "HTTPTypes", "Hummingbird",
-                "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix", "ServiceLifecycle",
+                "Addresses", "AdminModel", "Dashboard", "Instruments", "Support", "TunnelTransport", "Crypto", "DequeModule",
+                "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore", "NIOHTTPTypes", "NIOPosix",
+                "ServiceLifecycle",
             ]),
         library(
             "Dashboard", in: .admin, [],
@@ -333,7 +334,9 @@ let package = Package(
             ]),
 
         // Tests.
-        tests("AdminTests", ["AdminClient", "AdminModel", "AdminServer", "Instruments", "Observability", "Support", "Logging"]),
+        tests(
+            "AdminTests",
+            ["Addresses", "AdminClient", "AdminModel", "AdminServer", "Instruments", "Observability", "Support", "Logging"]),
         tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("ClusterEtcdTests", ["ClusterAPI", "ClusterCore", "ClusterEtcd", "Support", "TunnelWire", "NIOCore"]),
         tests(

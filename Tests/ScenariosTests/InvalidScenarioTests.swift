@@ -220,7 +220,10 @@ import Testing
             "title: A\nstreams: {count: 2}\ntopology: {links: 1}\nexpectations: {broken: 0}",
             "made.yaml:2: streams.via: two_servers"
         ),
-        ("title: A\ntitle: B\nexpectations: {failed_new: 0}", "made.yaml:2: title: this key is already on line 1"),
+        (
+            "title: A\ntitle: B\nexpectations: {failed_new: 0}",
+            "made.yaml:1: \"title\": this key is repeated later in its mapping"
+        ),
     ]
 
     @Test("in a whole file", arguments: files)

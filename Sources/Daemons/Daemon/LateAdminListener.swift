@@ -25,7 +25,7 @@ final class LateAdminListener: Sendable {
     func open() async -> AdminListener? {
         while await Task.pause(for: .seconds(2)) {
             // The first failure has been reported.
-            guard let listener = try? AdminListener.tcp("\(self.address)") else { continue }
+            guard let listener = try? AdminListener.tcp(self.address) else { continue }
             self.bound.withLock { $0 = listener }
             self.report(nil)
             return listener

@@ -1,3 +1,4 @@
+import Addresses
 import AdminClient
 import AdminModel
 import AdminServer
@@ -24,7 +25,7 @@ struct DashboardCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = connection.client
-        // Fail here, and not in the browser, if the daemon is absent, inaccessible or too old.
+        // Fail here, and not in the browser, if the daemon is absent or inaccessible.
         _ = try await client.list("exposures", ListQuery(limit: 0))
         let proxy = DashboardProxy { resource, query in
             do {
@@ -46,7 +47,7 @@ struct DashboardCommand: AsyncParsableCommand {
 
     private func listen() throws -> AdminListener {
         do {
-            return try .tcp("127.0.0.1:\(port ?? 0)")
+            return try .tcp(HostPort(unchecked: .address(.loopback), port: Int(port ?? 0)))
         } catch let error as AdminListenerError {
             throw Failure(String(error.description.trimmingPrefix("admin: ")), exitCode: error.exitCode)
         }

@@ -23,6 +23,9 @@ extension Machine {
     /// Nil if there is no such file.
     func text(at absolute: String) throws -> String? { try StateFile.read(self.path(absolute), as: .open)?.text }
 
+    /// The same for a file that a person may have saved from an editor, and that is not written back.
+    func editedText(at absolute: String) throws -> String? { try StateFile.read(self.path(absolute), as: .open)?.editedText() }
+
     /// Writes a file in the work directory, and returns its path.
     @discardableResult
     func writeWorkFile(_ name: String, _ text: String) throws -> String {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Provisioning
+import Support
 
 extension ClusterBackup {
     /// For a machine with another `--root`, which the configuration spells out.
@@ -48,6 +49,6 @@ extension ClusterBackup {
     }
 
     func text(at path: String) -> String? {
-        self.files.first { $0.path == path }.map { String(decoding: $0.contents, as: UTF8.self) }
+        self.files.first { $0.path == path }.flatMap { String(fileBytes: [UInt8]($0.contents)) }
     }
 }

@@ -158,9 +158,6 @@ extension Integration {
                 "3: client.server_pins[0]: expected the SHA-256 of a certificate (64 hex digits), found \"abcd\"; use a value such as the sha256 that the server logs at startup"
             ),
             .init("kubernetes: {kubelt: \"a:1\"}", "3: client.kubernetes.kubelt: unknown key; did you mean kubelet?"),
-            .init(
-                "mirror_addresses: true",
-                "3: client.mirror_addresses: this key was replaced by interception; remove it and write kubernetes: {}"),
         ]
 
         @Test(arguments: server)

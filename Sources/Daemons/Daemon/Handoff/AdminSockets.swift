@@ -53,7 +53,7 @@ struct AdminSockets: Sendable {
         // Binding reports an address that does not resolve.
         let bindAddress = try? SocketAddress.makeAddressResolvingHost(address.host.description, port: address.port)
         let socket = inherited.take(.adminTCP, at: bindAddress)
-        self.listeners.append(try socket.map { try .inherited($0.descriptor, host: "\(address.host)") } ?? .tcp("\(address)"))
+        self.listeners.append(try socket.map { try .inherited($0.descriptor, host: "\(address.host)") } ?? .tcp(address))
         self.roles.append((.adminTCP, false))
     }
 

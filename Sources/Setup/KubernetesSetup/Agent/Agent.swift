@@ -44,7 +44,7 @@ struct Agent: Sendable {
         guard self.readsFiles else { throw SetupError(.configuration, "\(self.unit) has a --config that is no absolute path") }
         let dropIns: [String] = directoryEntries(self.machine.path(directory)).filter(AgentConfiguration.isDropIn)
         return try ([self.command.mainFile] + dropIns.map { "\(directory)/\($0)" }).reduce(self.command) { configuration, path in
-            try configuration.with(self.machine.isDirectory(path) ? nil : self.machine.text(at: path), at: path)
+            try configuration.with(self.machine.isDirectory(path) ? nil : self.machine.editedText(at: path), at: path)
         }
     }
 

@@ -51,7 +51,7 @@ struct AgentConfiguration: Equatable, Sendable {
     func with(_ text: String?, at path: String) throws(SetupError) -> AgentConfiguration {
         var changed: AgentConfiguration = self
         changed.files[path] = nil
-        guard let text = text.map({ String($0.trimmingPrefix("\u{feff}")) }) else { return changed }
+        guard let text else { return changed }
         guard let entries = Self.entries(in: text) ?? Self.entriesWithRepeatedKeys(in: text) else {
             throw SetupError(
                 .configuration,

@@ -81,9 +81,9 @@ package struct Installation: Sendable {
             }
             found.record = record
         }
-        found.configuration = try FileChanges.read(found.configurationPath)?.text
+        found.configuration = try FileChanges.read(found.configurationPath)?.editedText()
         for path in try DropIns.paths(of: found.configurationPath, in: SystemFiles()) {
-            found.dropIns[path] = try FileChanges.read(path)?.text
+            found.dropIns[path] = try FileChanges.read(path)?.editedText()
         }
         found.secret = try FileChanges.read(found.secretPath).map { $0.text.filter { !$0.isWhitespace } }
         if found.record?.proxy != nil {

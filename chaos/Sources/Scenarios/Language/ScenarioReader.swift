@@ -1,5 +1,6 @@
 import Foundation
 import Settings
+import Support
 
 /// Reads a scenario file. All its problems are thrown as one `SettingsError`, each with its line, key and a hint.
 package enum ScenarioReader {
@@ -39,7 +40,10 @@ package enum ScenarioReader {
         }
         let file = path.split(separator: "/").last ?? ""
         let name = file.hasSuffix(".yaml") ? file.dropLast(".yaml".count) : file
-        return try self.read(text: String(decoding: data, as: UTF8.self), name: String(name), file: path)
+        guard let text = String(fileBytes: [UInt8](data)) else {
+            throw Problem(file: path, line: nil, key: nil, message: "not UTF-8 text", hint: "save it as UTF-8")
+        }
+        return try self.read(text: text, name: String(name), file: path)
     }
 
     package static func read(text: String, name: String, file: String) throws(SettingsError) -> Scenario {

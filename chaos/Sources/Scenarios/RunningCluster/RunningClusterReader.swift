@@ -1,6 +1,7 @@
 import Addresses
 import Foundation
 import Settings
+import Support
 
 /// Reads a cluster file:
 ///
@@ -24,7 +25,10 @@ package enum RunningClusterReader {
                 file: path, line: nil, key: nil, message: "it is larger than 256 KiB",
                 hint: "name a file that describes the cluster")
         }
-        return try self.read(String(decoding: data, as: UTF8.self), file: path)
+        guard let text = String(fileBytes: [UInt8](data)) else {
+            throw Problem(file: path, line: nil, key: nil, message: "not UTF-8 text", hint: "save it as UTF-8")
+        }
+        return try self.read(text, file: path)
     }
 
     /// - Parameter file: the name to use in messages.
