@@ -113,7 +113,7 @@ extension RestoreFacts {
                 let remedy: String =
                     self.local?.stored == nil
                     ? "run gotunnelctl restore there" : "stop that server, move its cluster.state away, and repeat this command"
-                return "the cluster may still work: \(place) answers, but has another secret or an older version; "
+                return "the cluster may still work: \(place) answers, but has another secret; "
                     + "if gotunnelctl leader there shows none, \(remedy)"
             case .none, .unknown: break
             }

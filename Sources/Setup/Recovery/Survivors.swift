@@ -13,7 +13,7 @@ struct Survivor: Equatable, Sendable {
     enum Leader: Equatable, Sendable {
         case none
         case named(String)
-        /// The controller has another cluster secret by now, or runs a version before 0.5.0.
+        /// The controller has another cluster secret by now, or has not answered the request.
         case unknown
     }
 

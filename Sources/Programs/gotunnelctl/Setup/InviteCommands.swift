@@ -83,12 +83,6 @@ struct Invite: AsyncParsableCommand {
         summary.ephemeralSeconds = result.invitation.ephemeralSeconds
         summary.dial = result.invitation.dial
         summary.nodeIp = result.invitation.nodeIp
-        // An older server ignores all three.
-        let option: String? = dial != nil ? "--dial" : nodeIp != nil ? "--node-ip" : ephemeral != nil ? "--ephemeral" : nil
-        if let option, summary.dial == nil, summary.nodeIp == nil, summary.ephemeralSeconds == nil {
-            if !options.dryRun { _ = try await connection.client.revoke(result.invitation.id) }
-            throw Failure("this server is too old for \(option); run gotunnelctl upgrade", exitCode: 69)
-        }
         if !options.dryRun {
             summary.id = result.invitation.id
             summary.expires = result.invitation.expires

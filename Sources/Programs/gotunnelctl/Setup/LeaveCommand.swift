@@ -127,8 +127,7 @@ struct Leave: MachineCommand {
         else {
             return sessions.map(\.address)
         }
-        // A daemon of an earlier version does not tell its instance.
-        return sessions.filter { $0.instance != status.instance ?? sessions[0].instance }.map(\.address)
+        return sessions.filter { $0.instance != status.instance }.map(\.address)
     }
 
     /// A worker may leave because its servers are gone, so their absence does not stop it.

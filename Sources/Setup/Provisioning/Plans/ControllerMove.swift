@@ -65,8 +65,7 @@ package struct ControllerMove: Sendable {
     package func warning(_ outlook: AnnounceResult?) -> String? {
         let remedy = "gotunnelctl readdress --server \(self.to.advertise[0])"
         guard let outlook else {
-            return
-                "gotunnel-server does not answer, or is older than 0.7.0, so no worker learns the new address from it. A worker that reaches no other "
+            return "gotunnel-server does not answer, so no worker learns the new address from it. A worker that reaches no other "
                 + "controller is cut off until someone runs there: \(remedy)"
         }
         guard !outlook.offline.isEmpty else { return nil }
