@@ -32,10 +32,7 @@ package struct JoinRequest: Sendable {
             throw SetupError(
                 .usage, "the invitation is for \(invited), but this machine is \(name); get an invitation for \(name)\(remedy)")
         }
-        let pending = PendingJoin(existing.pendingJoin)
-        token =
-            pending.flatMap { [name] in $0.invitation == origin.invitation && $0.name ?? name == name ? $0.token : nil }
-            ?? newToken
+        token = Self.unfinishedToken(existing, name: name, origin: origin) ?? newToken
         self.addresses = addresses
         self.origin = origin
         self.existing = existing
@@ -51,13 +48,26 @@ package struct JoinRequest: Sendable {
         if let listen { try existing.expectFree(dialledAt: listen) }
     }
 
+    /// The token of an interrupted run of this very join. The servers may have enrolled it, and used up the invitation for it.
+    ///
+    /// `join STRING --name w1` that is repeated sends the same token; with another invitation or `--name w2`, it makes a new one.
+    private static func unfinishedToken(_ existing: Installation, name: String, origin: SetupRecord.Origin) -> String? {
+        guard let pending = PendingJoin(existing.pendingJoin) else { return nil }
+        let isSameInvitation: Bool = pending.invitation == origin.invitation
+        let isSameName: Bool = pending.name == nil || pending.name == name
+        return isSameInvitation && isSameName ? pending.token : nil
+    }
+
     /// The host name, if a worker that has joined before is meant to take it, as a cloned disk on another machine is.
+    ///
+    /// A disk that was set up on the host w1 now boots as w2. With an invitation for `w*`, it becomes w2. If it had joined as
+    /// `--name web`, it stays web, and becomes w2 only with an invitation that does not admit web.
     private static func newHostName(_ existing: Installation, _ invited: NamePattern) -> String? {
-        guard existing.role == .client, let record = existing.record, let host = Names.processName(existing.machine.hostName),
-            invited.matches(host)
-        else { return nil }
-        let wasNamedAfterHost = record.hostName.flatMap { Names.processName($0) } == record.name
-        return wasNamedAfterHost || !invited.matches(record.name) ? host : nil
+        guard existing.role == .client, let record = existing.record else { return nil }
+        guard let hostName = Names.processName(existing.machine.hostName), invited.matches(hostName) else { return nil }
+        let wasNamedAfterHost: Bool = record.hostName.flatMap { Names.processName($0) } == record.name
+        let mayKeepName: Bool = invited.matches(record.name)
+        return wasNamedAfterHost || !mayKeepName ? hostName : nil
     }
 
     private static func check(_ existing: Installation, canJoin cluster: String) throws(SetupError) {

@@ -27,12 +27,15 @@ package struct Joined {
     }
 
     /// Repeats an earlier join, without asking the servers.
-    /// - Parameter listen: where a dialled worker is to listen from now on.
+    /// - Parameter listen: where a dialled worker is to listen from now on, as after `join --listen :443`. An address that the
+    ///   operator has already written into the configuration stays their edit, and does not enter the record.
     package init(
         _ existing: Installation, repeating earlier: SetupRecord, secret: String, listen: HostPort?, mode: KubernetesMode
     ) {
         var record: SetupRecord = earlier
-        if earlier.listen != nil, let listen, listen != existing.dialledListen { record.listen = "\(listen)" }
+        let isDialled: Bool = earlier.listen != nil
+        let listensThereAlready: Bool = listen == existing.dialledListen
+        if let listen, isDialled, !listensThereAlready { record.listen = "\(listen)" }
         record.mode = mode
         record.directListen = existing.directListen(for: record)
         self.init(existing, record, secret: secret)
