@@ -114,6 +114,26 @@ import Testing
         #expect((steps.first + steps.before + steps.after).map(\.summary) == ["write \(self.machine.secret("kubeconfig"))"])
     }
 
+    @Test func aRestorePreparesTheSelectorOnlyForARecordThatHasIt() async throws {
+        func summaries(kubernetes: Bool, _ mode: KubernetesMode) async throws -> [String] {
+            var record = SetupRecord(name: "c2", addresses: [], kubernetes: kubernetes)
+            record.mode = mode
+            let steps = try await KubernetesSteps.setUp(record, over: self.controller, by: .restore)
+            return (steps.first + steps.before + steps.after).map(\.summary)
+        }
+        let selector = "write \(self.machine.path(EgressSelector.path))"
+        #expect(try await summaries(kubernetes: false, .init()).isEmpty)
+        #expect(try await summaries(kubernetes: true, .init()).contains(selector))
+        let nodes = try await summaries(kubernetes: true, .init(nodeNetwork: .init(), hasEgress: false))
+        #expect(!nodes.contains(selector) && nodes.contains("wait until gotunnel0 has its address"))
+    }
+
+    @Test(arguments: [false, true]) func anApiserverWithTheSelectorHasItsMode(hasSelector: Bool) async throws {
+        #expect(try !ControllerSteps.awaitsMode(self.machine))
+        try await self.put(Kubeadm.manifest(egress: hasSelector), at: ApiserverManifest.title)
+        #expect(try ControllerSteps.awaitsMode(self.machine) == !hasSelector)
+    }
+
     @Test func theEgressSelectorStaysUntilTheServerHasTheNodeNetwork() async throws {
         try await self.put(Kubeadm.manifest(egress: true), at: ApiserverManifest.title)
         let error = await #expect(throws: SetupError.self) { try await EgressSteps.switchOff(on: self.machine) }

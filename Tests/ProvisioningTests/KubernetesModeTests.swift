@@ -30,6 +30,19 @@ import Testing
         return invitation
     }
 
+    @Test func theModeIsOpenUntilAnOptionOrARunHasChosenIt() throws {
+        #expect(ModeRequest().leavesModeOpen(on: self.fresh) && ModeRequest(podNetwork: false).leavesModeOpen(on: self.fresh))
+        #expect(ModeRequest().leavesModeOpen(on: try initialised()))
+        #expect(!ModeRequest().leavesModeOpen(on: try self.initialise(self.fresh)))
+        var k3s = ModeRequest()
+        k3s.apiserver = SetupRecord.Apiserver(address: try #require(HostPort("127.0.0.1:6443")))
+        let choices: [ModeRequest] = [
+            k3s, .init(nodeNetwork: true), .init(nodeNetwork: false), .init(podNetwork: true), .init(egress: true),
+            .init(egress: false), .init(nodeCIDR: CIDR("100.100.0.0/24")),
+        ]
+        for request in choices { #expect(!request.leavesModeOpen(on: self.fresh), "\(request)") }
+    }
+
     @Test(arguments: [false, true])
     func aNewNodeNetworkHasNoEgress(afterPlainInit: Bool) throws {
         let existing = afterPlainInit ? try initialised() : self.fresh

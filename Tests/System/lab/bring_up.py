@@ -55,10 +55,7 @@ def _set_up_node_network(lab):
 
 
 def _set_up_egress_selector(lab):
-    results = []
-    manual.set_up_controllers(lab, results.append)
-    before_question = results[0].text.partition("[y/N]")[0]
-    assert ("--node-network is the recommended mode" in before_question) == bool(lab.cni), before_question
+    manual.set_up_controllers(lab)
     for host in lab.controllers:
         assert "--egress-selector-config-file" in manual.apiserver_command_line(host), f"{host} has no selector"
     assert "egress-selector-config-file" in manual.cluster_configuration(), "kubeadm-config has no selector"

@@ -29,11 +29,11 @@ def quick_start(host: str, start: str) -> str:
 
 
 def init_command(lab: Lab) -> str:
-    """Without the quick start's --node-network, it sets up the egress selector. The invitations pass the flags on."""
+    """With --no-node-network, the quick start sets up the egress selector. The invitations pass the flags on."""
     words = quick_start("c1", "gotunnelctl init").split()
     expect("--node-network" in words, "the README's quick start does not use the node network")
     if not lab.node_network:
-        words.remove("--node-network")
+        words[words.index("--node-network")] = "--no-node-network"
     return " ".join([*words, "--pod-network"] if lab.pod_network else words)
 
 

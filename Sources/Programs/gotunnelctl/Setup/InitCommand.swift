@@ -23,7 +23,10 @@ struct Init: MachineCommand {
 
     @OptionGroup var addresses: AddressOptions
 
-    @Flag(help: "Connect this machine's Kubernetes cluster to the tunnel. Shows each change and asks first.")
+    @Flag(
+        help:
+            "Connect this machine's Kubernetes cluster to the tunnel. Shows each change and asks first, on kubeadm also for the mode."
+    )
     var kubernetes = false
 
     @Option(
@@ -59,21 +62,19 @@ struct Init: MachineCommand {
                 Console.remark("Waiting up to two minutes for the apiserver, which may be restarting: \($0)")
             }
         }
-        let mode = try await request.resolve(for: existing)
         let addresses = try self.addresses.addresses(for: existing)
+        let name: String = try existing.name(requested: self.name)
+        let isModeOpen: Bool =
+            try kubernetes && request.leavesModeOpen(on: existing) && ControllerSteps.awaitsMode(existing.machine)
+        let asksForMode: Bool = isModeOpen && options.consent.canAsk && !options.report.dryRun
+        if asksForMode { request.nodeNetwork = try ModeQuestion.wantsNodeNetwork() }
+        let mode = try await request.resolve(for: existing)
         let plan = try SetupPlan.initialise(
-            existing, name: existing.name(requested: name), addresses: addresses,
-            kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd, mode: mode)
+            existing, name: name, addresses: addresses, kubernetes: kubernetes, newSecret: Token.newText(), etcd: etcd, mode: mode
+        )
         let startCommand = try existing.startCommand()
-        let nodes = NodeNetworkSteps(existing)
-        var extra = ExtraSteps()
-        if plan.record.kubernetes {
-            extra =
-                try await nodes.setUp(mode.nodeNetwork) + ControllerSteps.setUp(existing, mode: mode)
-                + PodNetworkSteps(.server, on: existing.machine).setUp(isOn: mode.podNetwork != nil)
-            extra.after += try await ClusterSettingsSteps.setUp(existing, mode: mode)
-            extra.warnings += RouterAdvertisements.warnings
-        }
+        let extra: ExtraSteps = try await KubernetesSteps.setUp(
+            plan.record, over: existing, by: .initialise(recommendsMode: isModeOpen && !asksForMode))
         let report = SetupReport(options, putsResultFirst: true)
         defer { report.showHeldSteps() }
         let state = try await report.reach(.planned(SetupChange(plan, with: extra)), over: existing, startCommand: startCommand)
@@ -90,7 +91,7 @@ struct Init: MachineCommand {
             let period: String = hasExisted ? "before \(invitation.invitation.expires)" : "within an hour"
             controllers = "To add up to two controllers \(period), run this on each. Keep it secret.\n\n  \(command)"
         }
-        _ = await report.describe(nodes, awaitsControllers: awaitsControllers)
+        _ = await report.describe(NodeNetworkSteps(existing), awaitsControllers: awaitsControllers)
         if report.summary.running == true { report.summary.advice = try await status(of: existing)?.engineWarning }
         if !self.addresses.isEmpty { report.warn(about: addresses) }
         let scope: [String] = [AddressScope(addresses.advertise)?.notice].compactMap(\.self)

@@ -39,31 +39,22 @@ struct JoinSetup {
         if record.nodeIP != nil, !record.kubernetes || record.nodeNetwork == nil {
             throw SetupError(.usage, "an ordinary Node needs the node network; to remove it, run gotunnelctl leave")
         }
-        guard record.kubernetes else {
-            guard let option = modes.optionNeedingKubernetes else { return ExtraSteps() }
+        if !record.kubernetes, let option = modes.optionNeedingKubernetes {
             if let owner = existing.nodeOwner {
                 throw SetupError(
                     .configuration, "\(owner) already makes this machine a Node, and only one client can; remove \(option)")
             }
             throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
         }
-        let podSteps = try PodNetworkSteps(existing.role, on: existing.machine).setUp(isOn: record.podNetwork != nil)
-        let nodes = NodeNetworkSteps(existing, record: record, deadline: report.deadline) {
-            [target = report.target(for: existing)] in
+        // Before the first join there are no settings.
+        let settings: ClientSettings? = try? existing.clientSettings(in: ConfigSource.configEnvironment)
+        let join = KubernetesSteps.Join(
+            kubeconfig: kubeconfig, mayIntercept: settings?.kubernetes?.interceptsApiserver ?? true, deadline: report.deadline
+        ) { [target = report.target(for: existing)] in
             // Without an answer, a Node keeps the name that it has.
             (try? await target.callBack(record.name, tag: .random(in: Probe.tags)))?.isNode ?? false
         }
-        var nodeSteps: ExtraSteps = try nodes.setUp(record.nodeNetwork)
-        if record.nodeNetwork != nil { nodeSteps.warnings += try await nodes.checkAgent() }
-        nodeSteps.warnings += RouterAdvertisements.warnings
-        if case .worker = role {
-            // Before the first join there are no settings.
-            let settings = try? existing.clientSettings(in: ConfigSource.configEnvironment)
-            let intercepts = record.nodeIP == nil && settings?.kubernetes?.interceptsApiserver != false
-            return WorkerSteps.join(existing.machine, apiserverHost: record.apiserverHost, intercepts: intercepts) + nodeSteps
-                + podSteps
-        }
-        return try await nodeSteps + ControllerSteps.join(existing, mode: record.mode, kubeconfig: kubeconfig) + podSteps
+        return try await KubernetesSteps.setUp(record, over: existing, by: .join(join))
     }
 
     func change(to joined: Joined, with kubernetes: ExtraSteps) throws -> SetupChange {

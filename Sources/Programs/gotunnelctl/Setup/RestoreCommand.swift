@@ -82,7 +82,8 @@ struct Restore: MachineCommand {
             return
         }
         let isRunning: Bool = startCommand == nil || UnixSocket.probe(controller.settings.admin.socket) == .live
-        let extra: ExtraSteps = try ControllerSteps.restore(existing)
+        var extra = ExtraSteps()
+        if let record = existing.record { extra = try await KubernetesSteps.setUp(record, over: existing, by: .restore) }
         let unit: String = existing.machine.unit(of: .server)
         var steps: [Step] = extra.first + extra.before
         steps += await report.firewallSteps(for: FirewallNeeds(controller.settings), of: existing)

@@ -45,7 +45,7 @@ struct CNISteps: Sendable {
         return steps
     }
 
-    /// For a cluster that is being set up with the egress selector alone.
+    /// For a cluster that gets the egress selector only because nobody could be asked for the mode.
     func recommendation() async -> [String] {
         // A recommendation is no reason to fail.
         guard let cni = try? await self.recognise().cni, cni.hasOverlay else { return [] }

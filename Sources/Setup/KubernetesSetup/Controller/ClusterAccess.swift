@@ -146,7 +146,7 @@ package struct ClusterAccess: Sendable {
         throw SetupError(
             .configuration,
             "the controllers have only IPv6 \(kind.name), but the node network needs a cluster with IPv4 or dual stack; the "
-                + "workers' own networks need no IPv4. Make the cluster dual stack, or use --kubernetes without --node-network")
+                + "workers' own networks need no IPv4. Make the cluster dual stack, or use --no-node-network")
     }
 
     /// Throws if the range overlaps those of pods or Services. Without kubeadm, only some are known here; the server sees all.

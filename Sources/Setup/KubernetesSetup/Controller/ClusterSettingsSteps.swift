@@ -5,8 +5,8 @@ import Provisioning
 import Settings
 
 /// Stores in the cluster settings what only the administrator's kubeconfig tells. A key that is there stays as it is.
-package enum ClusterSettingsSteps {
-    package static func setUp(_ existing: Installation, mode: KubernetesMode) async throws -> [Step] {
+enum ClusterSettingsSteps {
+    static func setUp(_ existing: Installation, mode: KubernetesMode) async throws -> [Step] {
         guard let network = mode.nodeNetwork, let cluster = try ClusterAccess(existing.machine, apiserver: mode.apiserver),
             cluster.plane == nil
         else { return [] }

@@ -7,7 +7,10 @@ import StateFiles
 /// The Kubernetes part of setting up and removing a controller. Planning only reads.
 package enum ControllerSteps {
     /// For a machine that is a control plane node. Repeating it repairs what is missing, and picks up a new token or CA.
-    package static func setUp(_ existing: Installation, mode: KubernetesMode) async throws -> ExtraSteps {
+    /// - Parameter recommendsMode: adds a warning if the node network would suit the cluster better.
+    package static func setUp(
+        _ existing: Installation, mode: KubernetesMode, recommendsMode: Bool = false
+    ) async throws -> ExtraSteps {
         guard let cluster = try ClusterAccess(existing.machine, apiserver: mode.apiserver) else {
             guard mode.apiserver == nil else {
                 throw SetupError(
@@ -21,10 +24,14 @@ package enum ControllerSteps {
                     + "run kubeadm init first, or for another distribution gotunnelctl init --kubeconfig FILE")
         }
         var steps: ExtraSteps = try await self.setUp(existing, mode, cluster)
-        if !existing.hasKubernetes, mode.nodeNetwork == nil, mode.podNetwork == nil {
-            steps.warnings += await CNISteps(kubectl: cluster.kubectl).recommendation()
-        }
+        if recommendsMode { steps.warnings += await CNISteps(kubectl: cluster.kubectl).recommendation() }
         return steps
+    }
+
+    /// Whether this is a kubeadm control plane node whose apiserver does not use gotunnel's egress selector yet.
+    package static func awaitsMode(_ machine: Machine) throws -> Bool {
+        guard let plane = try ControlPlane(machine) else { return false }
+        return !plane.manifest.mountsSocket
     }
 
     /// The kubeconfig that a joining controller gets from the cluster.
@@ -37,7 +44,7 @@ package enum ControllerSteps {
     }
 
     /// Returns the steps of a joining controller, before or after it becomes a control plane node.
-    package static func join(
+    static func join(
         _ existing: Installation, mode: KubernetesMode, kubeconfig: JoinKubeconfig
     ) async throws -> ExtraSteps {
         let machine = existing.machine
@@ -53,14 +60,6 @@ package enum ControllerSteps {
             }
         return try await ExtraSteps(before: credential, warnings: ControllerHazards(existing, mode: mode).find().map(\.warning))
             + (mode.hasEgress ? EgressSteps.prepare(machine) : self.dropEgress(existing))
-    }
-
-    /// For a controller whose files come from a backup. It asks no apiserver, which may have been lost too.
-    package static func restore(_ existing: Installation) throws -> ExtraSteps {
-        guard let record = existing.record, record.kubernetes else { return ExtraSteps() }
-        let egress = ExtraSteps(before: record.mode.hasEgress ? try EgressSteps.prepare(existing.machine).before : [])
-        return try NodeNetworkSteps(existing).setUp(record.nodeNetwork) + egress
-            + PodNetworkSteps(.server, on: existing.machine).setUp(isOn: record.podNetwork != nil)
     }
 
     /// The apiserver stops using the server while that still serves it. Empty on a machine without Kubernetes.

@@ -27,6 +27,13 @@ package struct ModeRequest: Sendable, Equatable {
         return options.first(where: \.1)?.0
     }
 
+    /// Whether nothing has chosen a controller's mode: no option, no distribution, no earlier run, and no edit of the configuration.
+    package func leavesModeOpen(on existing: Installation) -> Bool {
+        let namesMode: Bool = wantsNodeNetwork != nil || optionNeedingKubernetes != nil || egress != nil
+        let hasMode: Bool = existing.hasKubernetes || existing.editedKubernetes != nil
+        return !namesMode && !hasMode
+    }
+
     /// - Parameter invitation: of a join whose answer is yet to come, and may bring the node network's range.
     package func mode(for existing: Installation, invitation: Invitation? = nil) throws(SetupError) -> KubernetesMode {
         let earlier: KubernetesMode? = existing.record.flatMap { $0.kubernetes ? $0.mode : nil }
