@@ -32,6 +32,8 @@ package struct Finding: Sendable, Equatable, Codable {
     var address: HostPort?
     /// The probe behind the finding, which `Tracer` can repeat. Not part of the report.
     var lead: Lead?
+    /// The reading of the firewall's rules behind the finding, which yields to a trace. Not part of the report.
+    var reading: FirewallReading?
 
     private enum CodingKeys: String, CodingKey { case check, status, subject, message, remedy, cause }
 

@@ -32,12 +32,8 @@ struct FirewallDiagnosis {
             remedy: Self.sync)
     }
 
-    /// One finding, so that its remedy is whole.
     private var blocks: [Finding] {
-        let blocks: [PlainFirewall.Block] = self.neighbours.blocks
-        guard !blocks.isEmpty else { return [] }
-        let cutsPodsOff: Bool = self.hasUntriedPods && blocks.contains { if case .intercepted = $0.rule { true } else { false } }
-        return [Finding(.firewall, cutsPodsOff ? .fault : .warning, Self.message(about: blocks), remedy: blocks.remedy)]
+        [FirewallReading(blocks: self.neighbours.blocks, hasUntriedPods: self.hasUntriedPods).finding].compactMap(\.self)
     }
 
     private var closedPorts: [Finding] {
@@ -52,7 +48,7 @@ struct FirewallDiagnosis {
         ]
     }
 
-    private static func message(about blocks: [PlainFirewall.Block]) -> String {
+    fileprivate static func message(about blocks: [PlainFirewall.Block]) -> String {
         (blocks.allSatisfy(\.isManaged) ? "" : "the firewall's ") + blocks.message
     }
 
@@ -62,5 +58,58 @@ struct FirewallDiagnosis {
                 .firewall, .warning, about: "ip rule \($0)", "another program's routing rule collides with interception",
                 remedy: "choose another mark or route_table under kubernetes")
         }.limited()
+    }
+}
+
+/// What the text of the rules says of the daemon's traffic. It counts only for traffic on which no trace has a verdict.
+struct FirewallReading: Sendable, Equatable {
+    /// The kinds of traffic of which a probe can be sent. No machine can dial its own ports from outside.
+    enum Traffic: Sendable {
+        case intercepted, inputFromDevice, forwardFromDevice, forwardToDevice
+    }
+
+    var blocks: [PlainFirewall.Block]
+    let hasUntriedPods: Bool
+
+    /// One finding, so that its remedy is whole; nil if nothing is blocked.
+    var finding: Finding? {
+        guard !self.blocks.isEmpty else { return nil }
+        let cutsPodsOff: Bool = self.hasUntriedPods && self.blocks.contains { Traffic($0.rule) == .intercepted }
+        var finding = Finding(
+            .firewall, cutsPodsOff ? .fault : .warning, FirewallDiagnosis.message(about: self.blocks), remedy: self.blocks.remedy)
+        finding.reading = self
+        return finding
+    }
+
+    /// What is left to say once a trace has named the rule of this machine that stops that traffic.
+    func without(_ traced: Traffic) -> FirewallReading {
+        FirewallReading(blocks: self.blocks.filter { Traffic($0.rule) != traced }, hasUntriedPods: self.hasUntriedPods)
+    }
+}
+
+extension FirewallReading.Traffic {
+    fileprivate init?(_ rule: FirewallRule) {
+        switch rule {
+        case .port: return nil
+        case .intercepted: self = .intercepted
+        case .inputFromDevice: self = .inputFromDevice
+        case .forwardFromDevice: self = .forwardFromDevice
+        case .forwardToDevice: self = .forwardToDevice
+        }
+    }
+
+    /// Of the probe behind a verdict; nil unless a firewall of that machine has stopped it, and it is such traffic.
+    init?(stoppedOn machine: String, by verdict: TraceVerdict, _ lead: Lead) {
+        guard let culprit = verdict.culprit, culprit.machine == machine, culprit.isForeignRule, !verdict.looksLikePolicy else {
+            return nil
+        }
+        let device: String = NodeNetworkSettings.interface
+        switch (verdict.input, verdict.output) {
+        case (device, nil): self = .inputFromDevice
+        case (device, _?): self = .forwardFromDevice
+        case (_?, device): self = .forwardToDevice
+        case (_?, nil) where lead.interceptionMark != nil: self = .intercepted
+        default: return nil
+        }
     }
 }

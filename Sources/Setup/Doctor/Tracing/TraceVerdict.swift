@@ -44,6 +44,9 @@ struct TraceVerdict: Equatable, Sendable {
     var remedy: String?
     /// Nil if the packet has left every machine that saw it.
     var culprit: Culprit?
+    /// The interfaces of the packet that the culprit has stopped.
+    var input: String?
+    var output: String?
     /// A CNI's chain for NetworkPolicies has stopped the probe itself, and not the overlay's packet.
     var looksLikePolicy: Bool = false
     /// The target's own kernel has refused the connection.
@@ -56,6 +59,8 @@ struct TraceVerdict: Equatable, Sendable {
         if let (machine, end) = stops.first, let obstacle = end.obstacle {
             self.init("\(Self.subject(end)) \(Self.place(end, on: machine)), where \(obstacle.cause)", remedy: obstacle.remedy)
             self.culprit = Culprit(machine: machine, cause: obstacle.cause, isForeignRule: obstacle.isForeignRule)
+            self.input = end.input
+            self.output = end.output
             self.looksLikePolicy = obstacle.isNetworkPolicy && !end.isWrapped
         } else if evidence.ends(of: .reply).isEmpty {
             self.init(ofUnanswered: evidence)

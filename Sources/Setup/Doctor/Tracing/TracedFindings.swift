@@ -44,6 +44,14 @@ struct TracedFindings {
         self.findings[index]?.cause = verdict.culprit?.cause
     }
 
+    /// Takes back what was only read from this machine's rules about the traffic that the verdict has explained.
+    mutating func withdrawReading(on machine: String, for verdict: TraceVerdict, _ lead: Lead) {
+        guard let traffic = FirewallReading.Traffic(stoppedOn: machine, by: verdict, lead) else { return }
+        for index in self.findings.indices {
+            if let reading = self.findings[index]?.reading { self.findings[index] = reading.without(traffic).finding }
+        }
+    }
+
     var result: [Finding] {
         var findings: [Finding?] = self.findings
         for (index, symptom, others) in self.named.values {
@@ -68,7 +76,9 @@ extension Tracer {
     func explain(_ findings: [Finding], limit: Int) async -> TracedFindings {
         var traced = TracedFindings(findings)
         for (index, lead) in traced.leads.prefix(limit) {
-            if let verdict = await self.verdict(on: lead) { traced.explain(index, by: verdict) }
+            guard let verdict = await self.verdict(on: lead) else { continue }
+            traced.explain(index, by: verdict)
+            traced.withdrawReading(on: self.name, for: verdict, lead)
         }
         return traced
     }

@@ -5,8 +5,9 @@ import Support
 /// Finds the iptables and nftables rules that block a daemon. gotunnelctl does not change hand-written ones: it cannot know where
 /// they are saved.
 ///
-/// The rules are parsed, so only common matches are understood. That is the fallback where no packet can be traced: for a port
-/// that is dialled from outside, and for the traffic of pods where there are none yet, or none can be entered without root.
+/// The rules are parsed, so only common matches are understood. It answers only where no packet can be sent: for a port that is
+/// dialled from outside, before the daemon runs, and for the traffic of pods where there are none yet, or none can be entered
+/// without root. Elsewhere the trace answers, whatever the match, so teach this no more syntax.
 package enum PlainFirewall {
     package struct Block: Sendable, Equatable {
         package let rule: FirewallRule
