@@ -1,9 +1,9 @@
 import Daemon
+import ServerFiles
 import Settings
 import StateFiles
 import Support
 import TunnelClient
-import TunnelServer
 
 /// The result of the daemons' own startup checks of a configuration file, so that it cannot accept what they refuse.
 package struct ConfigurationCheck: Sendable {

@@ -4,10 +4,10 @@ import AdminModel
 import Identity
 import NIOCore
 import Provisioning
+import ServerFiles
 import Settings
 import Support
 import TunnelClient
-import TunnelServer
 import TunnelTransport
 
 /// Runs the probes for one configuration file, concurrently, and passes their facts to the diagnosis.
@@ -99,7 +99,7 @@ package struct Examination: Sendable {
         // The check `configuration` reports why they cannot be read.
         let credentials = try? settings.credentials(in: self.environment)
         let local = Set(IPAddress.ofThisMachine)
-        let known = GotunnelServer.knownPeers(stateDirectory: settings.stateDirectory)
+        let known = KnownPeers.addresses(stateDirectory: settings.stateDirectory)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local, known: known))
         async let egress = EgressProbe(

@@ -1,8 +1,8 @@
 import Addresses
 import FoundationEssentials
 import Provisioning
+import ServerFiles
 import Settings
-import TunnelServer
 import TunnelWire
 
 /// The backup as a machine's files, so that its configuration can be read without a restore.

@@ -7,10 +7,10 @@ import ClusterRuntime
 import FoundationEssentials
 import Identity
 import Provisioning
+import ServerFiles
 import Settings
 import StateFiles
 import Support
-import TunnelServer
 import TunnelWire
 
 /// The controller that this machine is, by its configuration.
@@ -113,7 +113,7 @@ package struct Controller: Sendable {
             try Token($0.read(in: self.environment).reveal())
         }
         backup.secret = (try RotatedSecrets.load(directory: directory)?.secrets(for: configured) ?? configured).first?.reveal()
-        let known: [HostPort] = GotunnelServer.knownPeers(stateDirectory: directory)?.values.flatMap(\.self) ?? []
+        let known: [HostPort] = KnownPeers.addresses(stateDirectory: directory)?.values.flatMap(\.self) ?? []
         let own: [HostPort] = [self.settings.cluster?.advertise].compactMap(\.self) + self.settings.advertise
         let all: [HostPort] = known + own + (self.settings.cluster?.peers ?? [])
         backup.addresses = Set(all.filter { $0.webSocketPath == nil }.map(\.description)).sorted()

@@ -10,7 +10,6 @@ import Provisioning
 import Settings
 import StateFiles
 import Support
-import TunnelServer
 import TunnelWire
 
 /// The first half of `gotunnelctl restore`: puts the files and the state in place while the server is stopped. Planning only

@@ -1,8 +1,8 @@
 import Addresses
 import FoundationEssentials
 import Provisioning
+import ServerFiles
 import Settings
-import TunnelServer
 import TunnelWire
 
 /// The machine that a backup is restored on, and the controller that the operator wants it to become. Pure.

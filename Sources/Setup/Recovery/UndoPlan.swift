@@ -1,10 +1,10 @@
 import ClusterAPI
 import ClusterCore
 import Provisioning
+import ServerFiles
 import Settings
 import StateFiles
 import Support
-import TunnelServer
 import TunnelWire
 
 /// Plans `gotunnelctl restore --undo`, which leaves the machine as it was before the restore, and asks neither Kubernetes nor

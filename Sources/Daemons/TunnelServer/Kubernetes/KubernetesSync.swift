@@ -34,9 +34,8 @@ struct KubernetesSync: Sendable {
     /// The routing table for these settings. Throws if the kubeconfig or the state file is invalid; writes nothing.
     static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> RoutingTable
     {
-        guard let kubernetes = settings.kubernetes else { return RoutingTable(logger: logger) }
-        let watcher = try StartupError.naming("server.kubernetes.kubeconfig") {
-            try KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: configEnvironment.files)
+        guard let kubernetes = settings.kubernetes, let watcher = try settings.kubernetesWatcher(in: configEnvironment) else {
+            return RoutingTable(logger: logger)
         }
         return RoutingTable(
             watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(),

@@ -24,20 +24,8 @@ final class EgressListeners: Sendable {
 
     /// Reads the certificates and throws if they are invalid. Nothing listens yet.
     init(_ server: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
-        let settings = server.egress
-        self.settings = settings?.listeners
-        guard settings?.listeners.address != nil, let files = settings?.listeners.tls, let certificate = files.certificate,
-            let key = files.key, let authority = files.clientCA
-        else {
-            self.tls = nil
-            return
-        }
-        self.tls = try StartupError.naming("server.egress.tls") {
-            let credentials = configEnvironment.credentialsDirectory
-            return try EgressTLS(
-                try ServerCertificate.load(certificate: certificate, key: key, credentials: credentials),
-                clientCA: try configEnvironment.files.read(authority, limit: 1 << 20).bytes, library: server.tlsProvider.library)
-        }
+        self.settings = server.egress?.listeners
+        self.tls = try server.egressTLS(in: configEnvironment)
     }
 
     /// Adopts the certificates that a reload has read.

@@ -7,31 +7,31 @@ import TLSProviders
 import TunnelTransport
 
 /// A server's secrets and certificates, loaded from the configured sources.
-struct ServerCredentials {
-    private(set) var links: LinkCredentials
-    let certificate: ServerCertificate
-    let ring: TokenRing
+package struct ServerCredentials: Sendable {
+    package private(set) var links: LinkCredentials
+    package let certificate: ServerCertificate
+    package let ring: TokenRing
     /// Verifies client certificates; nil without `client_ca`.
-    let trust: CertificateTrust?
+    package let trust: CertificateTrust?
     /// The cluster secrets in the configuration.
-    let configuredSecrets: [Token]
-    private(set) var rotated: RotatedSecrets?
+    package let configuredSecrets: [Token]
+    package private(set) var rotated: RotatedSecrets?
     /// This server dials its peers with it.
-    let peerTLS: TLSContext
+    package let peerTLS: TLSContext
     /// When its own certificate and the CA expire.
-    let expiries: [CertificateExpiry]
+    package let expiries: [CertificateExpiry]
 
     /// The cluster secrets in use. The first is the one to dial with.
-    var clusterSecrets: [Token] { self.rotated?.secrets(for: self.configuredSecrets) ?? self.configuredSecrets }
+    package var clusterSecrets: [Token] { self.rotated?.secrets(for: self.configuredSecrets) ?? self.configuredSecrets }
 
     /// What this server accepts of its peers, starting with what it presents to them; empty without a cluster.
-    var peer: [PeerCredential] {
+    package var peer: [PeerCredential] {
         guard let peers = self.links.authenticator.peers else { return [] }
         if peers.acceptsCertificates { return [.certificate(self.trust?.version)] }
         return self.clusterSecrets.map { .secret(AuthenticationKey($0, for: .clusterSecret)) }
     }
 
-    func using(_ rotated: RotatedSecrets) throws -> ServerCredentials {
+    package func using(_ rotated: RotatedSecrets) throws -> ServerCredentials {
         var credentials = self
         var rng = SystemRandomNumberGenerator()
         credentials.rotated = rotated
@@ -41,7 +41,9 @@ struct ServerCredentials {
     }
 
     /// - Parameter now: the issue date, if a self-signed certificate has to be created.
-    static func load(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date) throws -> ServerCredentials {
+    package static func load(
+        _ settings: ServerSettings, _ configEnvironment: ConfigEnvironment, now: Date
+    ) throws -> ServerCredentials {
         let certificate = try Self.certificate(settings, configEnvironment, now: now)
         let secrets = try Secrets(settings, configEnvironment, own: certificate)
         let provider = settings.tlsProvider

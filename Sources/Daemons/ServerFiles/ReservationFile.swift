@@ -3,7 +3,7 @@ import StateFiles
 import TunnelWire
 
 /// `port-reservations.json` in the state directory. A file of its own, so that earlier versions can still read `cluster.state`.
-struct ReservationFile: Sendable {
+package struct ReservationFile: Sendable {
     private struct Document: VersionedDocument {
         var version: Int
         var reservations: [Entry]
@@ -46,12 +46,12 @@ struct ReservationFile: Sendable {
 
     private let file: VersionedFile<Document>
 
-    init(directory: String) { self.file = VersionedFile("port-reservations.json", in: directory) }
+    package init(directory: String) { self.file = VersionedFile("port-reservations.json", in: directory) }
 
-    var path: String { self.file.path }
+    package var path: String { self.file.path }
 
     /// By client; empty if there is no file, or one that a power cut has left empty.
-    func load() throws(StateProblem) -> [String: ReservationRecord] {
+    package func load() throws(StateProblem) -> [String: ReservationRecord] {
         let document: Document? = try self.file.load(
             maximumSize: 1 << 30, mayBeEmpty: true,
             hint: "remove it; reservations are learned again from peers and from clients that link")
@@ -61,7 +61,7 @@ struct ReservationFile: Sendable {
     }
 
     /// Blocks.
-    func save(_ records: [String: ReservationRecord]) throws {
+    package func save(_ records: [String: ReservationRecord]) throws {
         let entries = records.sorted { $0.key < $1.key }.flatMap { client, record in
             record.ports.map {
                 Entry(

@@ -4,15 +4,15 @@ import StateFiles
 import TunnelWire
 
 /// `workers.history` in the state directory: a format number, a checksum, and a `FleetReport` of all workers.
-struct FleetFile: Sendable {
+package struct FleetFile: Sendable {
     private static let format: UInt32 = 1
 
-    let path: String
+    package let path: String
 
-    init(directory: String) { self.path = "\(directory)/workers.history" }
+    package init(directory: String) { self.path = "\(directory)/workers.history" }
 
     /// Empty if there is no file.
-    func load() throws(StateProblem) -> [String: WorkerHistory] {
+    package func load() throws(StateProblem) -> [String: WorkerHistory] {
         guard let file = try StateFile.read(self.path, as: .open, maximumSize: 256 << 20) else { return [:] }
         var buffer = ByteBuffer(bytes: file.bytes)
         guard let (format, checksum) = buffer.readMultipleIntegers(as: (UInt32, UInt64).self), format == Self.format,
@@ -25,7 +25,7 @@ struct FleetFile: Sendable {
     }
 
     /// Blocks.
-    func save(_ histories: [String: WorkerHistory]) throws {
+    package func save(_ histories: [String: WorkerHistory]) throws {
         let report = FleetReport(sequence: 0, items: histories.map { FleetReport.Item(name: $0.key, history: $0.value) }).message
         var header = ByteBuffer()
         header.writeMultipleIntegers(Self.format, FNV1a.hash(report.readableBytesView))

@@ -1,5 +1,6 @@
 import Addresses
 import ClusterAPI
+import Daemon
 import FoundationEssentials
 import Settings
 import StateFiles
@@ -30,10 +31,14 @@ package struct KnownPeers: Equatable, Sendable {
 
     package private(set) var servers: [ServerName: Addresses] = [:]
 
+    package init() {}
+
+    private init(servers: [ServerName: Addresses]) { self.servers = servers }
+
     /// - Parameters:
     ///   - members: the other servers that gossip knows and that have not left.
     ///   - voters: nil while this server knows no cluster, and so cannot tell who is gone.
-    mutating func update(members: [MemberView], advertised: [ServerName: [PeerAddress]], voters: [ServerName]?) {
+    package mutating func update(members: [MemberView], advertised: [ServerName: [PeerAddress]], voters: [ServerName]?) {
         for member in members {
             let client = advertised[member.name] ?? self.servers[member.name]?.client ?? []
             let earlier = self.servers[member.name].map { $0.former + $0.peer } ?? []
@@ -45,16 +50,16 @@ package struct KnownPeers: Equatable, Sendable {
         self.servers = self.servers.filter { kept.contains($0.key) }
     }
 
-    var peerAddresses: [PeerAddress] { self.servers.sorted { $0.key < $1.key }.flatMap(\.value.peer) }
+    package var peerAddresses: [PeerAddress] { self.servers.sorted { $0.key < $1.key }.flatMap(\.value.peer) }
 
     /// The addresses to dial: the known ones, those of a restore's survivors, and the configured ones that no server has left.
-    func dialled(configured: [PeerAddress], without former: [FormerController] = []) -> [PeerAddress] {
+    package func dialled(configured: [PeerAddress], without former: [FormerController] = []) -> [PeerAddress] {
         let left: Set<PeerAddress> = Set(self.servers.values.flatMap(\.former) + former.flatMap(\.addresses))
         let survivors: [PeerAddress] = former.filter { $0.survivor != nil }.flatMap(\.addresses)
         return configured.filter { !left.contains($0) } + self.peerAddresses + survivors
     }
 
-    func clientAddresses(of name: ServerName) -> [PeerAddress] {
+    package func clientAddresses(of name: ServerName) -> [PeerAddress] {
         self.servers[name].map { $0.client.isEmpty ? $0.peer : $0.client } ?? []
     }
 
@@ -63,7 +68,7 @@ package struct KnownPeers: Equatable, Sendable {
     private static func file(in directory: String) -> VersionedFile<Document> { .init("peers.json", in: directory) }
 
     /// Empty if the file is missing or unusable: it is rebuilt as the servers link.
-    static func load(directory: String) -> KnownPeers {
+    package static func load(directory: String) -> KnownPeers {
         guard let document = try? Self.file(in: directory).load() else { return KnownPeers() }
         return Self.peers(in: document)
     }
@@ -80,7 +85,7 @@ package struct KnownPeers: Equatable, Sendable {
             servers: servers.mapValues { Addresses(peer: parse($0.peer), client: parse($0.client), former: parse($0.former)) })
     }
 
-    func save(directory: String) throws {
+    package func save(directory: String) throws {
         let servers = self.servers.mapValues {
             Document.Server(peer: $0.peer.map(\.text), client: $0.client.map(\.text), former: $0.former.map(\.text))
         }

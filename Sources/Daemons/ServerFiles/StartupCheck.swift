@@ -1,7 +1,6 @@
 import ClusterEtcd
 import ClusterRuntime
 import Identity
-import Logging
 import Settings
 import StateFiles
 import TunnelWire
@@ -20,8 +19,10 @@ package enum StartupCheck {
     /// Reads every secret, certificate and state file that the settings name.
     package static func files(_ settings: ServerSettings, _ configEnvironment: ConfigEnvironment) throws {
         try ServerCredentials.validate(settings, configEnvironment)
-        _ = try EgressListeners(settings, configEnvironment)
-        _ = try KubernetesSync.table(for: settings, configEnvironment, logger: Logger(label: "check"))
+        _ = try settings.egressTLS(in: configEnvironment)
+        if try settings.kubernetesWatcher(in: configEnvironment) != nil {
+            _ = try TunnelledNodesFile(directory: settings.stateDirectory).load()
+        }
         _ = try EtcdAccess.load(settings.cluster, in: configEnvironment)
         var rng = SystemRandomNumberGenerator()
         // Without an id a start makes a new one, and an existing cluster state then belongs to another installation.
