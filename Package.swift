@@ -25,8 +25,8 @@ let strict: [SwiftSetting] = [
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/reference/platforms.md#size).
 let sizeOptimised: Set = [
     "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
-    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery", "Settings",
-    "StateFiles", "Systemd", "gotunnelctl",
+    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery",
+    "ServerFiles", "Settings", "StateFiles", "Systemd", "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -231,6 +231,12 @@ let package = Package(
                 "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         library(
+            "ServerFiles", in: .daemons,
+            [
+                "Addresses", "ClusterAPI", "ClusterEtcd", "ClusterRuntime", "Daemon", "Identity", "Kubernetes", "Settings",
+                "StateFiles", "TLSProviders", "TunnelTransport", "TunnelWire", "NIOCore",
+            ]),
+        library(
             "TunnelClient", in: .daemons,
             [
                 "Addresses", "AdminModel", "Daemon", "Identity", "Instruments", "Intercept", "Netlink", "NodeNetwork",
@@ -242,9 +248,9 @@ let package = Package(
             [
                 "Addresses", "AdminModel", "AdminServer", "ClusterAPI", "ClusterCore", "ClusterEtcd", "ClusterRecords",
                 "ClusterRuntime", "Daemon", "Enrolment", "Identity", "Instruments", "Intercept", "Kubernetes", "Netlink",
-                "NodeNetwork", "Observability", "PacketTrace", "Settings", "StateFiles", "Support", "Systemd", "TLSProviders",
-                "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
-                "NIOSSL", "ServiceLifecycle",
+                "NodeNetwork", "Observability", "PacketTrace", "ServerFiles", "Settings", "StateFiles", "Support", "Systemd",
+                "TLSProviders", "TunnelPackets", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
             ]),
 
         // Setup
@@ -252,9 +258,9 @@ let package = Package(
             "Doctor", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Enrolment", "Identity", "Intercept",
-                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning", "Settings",
-                "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelServer", "TunnelTransport", "TunnelWire",
-                "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
+                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning", "ServerFiles",
+                "Settings", "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "NIOCore",
+                "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
@@ -278,7 +284,7 @@ let package = Package(
             "Recovery", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime",
-                "Daemon", "Identity", "Provisioning", "Settings", "StateFiles", "Support", "TLSProviders", "TunnelServer",
+                "Daemon", "Identity", "Provisioning", "ServerFiles", "Settings", "StateFiles", "Support", "TLSProviders",
                 "TunnelTransport", "TunnelWire", "NIOCore",
             ]),
 
@@ -286,8 +292,8 @@ let package = Package(
         library(
             "DaemonCommands", in: .programs,
             [
-                "AdminClient", "AdminModel", "Daemon", "Settings", "Support", "TLSProviders", "TunnelClient", "TunnelServer",
-                "TunnelWire", "ArgumentParser",
+                "AdminClient", "AdminModel", "Daemon", "ServerFiles", "Settings", "Support", "TLSProviders", "TunnelClient",
+                "TunnelServer", "TunnelWire", "ArgumentParser",
             ]),
         program("gotunnel-client", in: .programs, ["DaemonCommands", "ArgumentParser"]),
         program("gotunnel-server", in: .programs, ["DaemonCommands", "ArgumentParser"]),
@@ -395,8 +401,8 @@ let package = Package(
             "TunnelServerTests",
             [
                 "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime", "Daemon", "Enrolment",
-                "Identity", "Intercept", "Kubernetes", "NodeNetwork", "Settings", "StateFiles", "Support", "Systemd",
-                "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "Identity", "Intercept", "Kubernetes", "NodeNetwork", "ServerFiles", "Settings", "StateFiles", "Support",
+                "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelPacketsTests",

@@ -2,6 +2,7 @@ import ClusterAPI
 import ClusterCore
 import Foundation
 import NIOCore
+import ServerFiles
 import Settings
 import StateFiles
 import Testing

@@ -2,6 +2,7 @@ import AdminModel
 import ClusterAPI
 import Foundation
 import NIOCore
+import ServerFiles
 import StateFiles
 import Support
 import Testing

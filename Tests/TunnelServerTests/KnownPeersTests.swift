@@ -1,4 +1,5 @@
 import ClusterAPI
+import ServerFiles
 import Settings
 import Testing
 import TunnelWire

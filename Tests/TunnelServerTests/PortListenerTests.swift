@@ -1,6 +1,7 @@
 import Addresses
 import ClusterAPI
 import Foundation
+import ServerFiles
 import Settings
 import Support
 import Testing

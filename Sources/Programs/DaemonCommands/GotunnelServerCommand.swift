@@ -1,6 +1,7 @@
 import ArgumentParser
 import Daemon
 import Foundation
+import ServerFiles
 import Settings
 import Support
 import TLSProviders

@@ -5,6 +5,7 @@ import Daemon
 import Identity
 import Logging
 import NIOCore
+import ServerFiles
 import Settings
 import Synchronization
 import TunnelTransport

@@ -1,5 +1,6 @@
 import ClusterAPI
 import Daemon
+import ServerFiles
 import Support
 import Synchronization
 import TunnelWire

@@ -7,6 +7,7 @@ import Daemon
 import Identity
 import Logging
 import NIOCore
+import ServerFiles
 import Settings
 import StateFiles
 import TunnelWire

@@ -2,6 +2,7 @@ import ClusterAPI
 import ClusterRuntime
 import Daemon
 import Logging
+import ServerFiles
 import Settings
 import StateFiles
 import Synchronization

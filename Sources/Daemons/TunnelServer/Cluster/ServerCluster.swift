@@ -6,6 +6,7 @@ import ClusterRuntime
 import Daemon
 import Logging
 import NIOCore
+import ServerFiles
 import Settings
 import StateFiles
 import Support

@@ -7,6 +7,7 @@ import Foundation
 import Identity
 import Logging
 import NIOCore
+import ServerFiles
 import Settings
 import Support
 import TunnelTransport

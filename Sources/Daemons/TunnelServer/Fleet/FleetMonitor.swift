@@ -8,6 +8,7 @@ import Instruments
 import Logging
 import NIOCore
 import Netlink
+import ServerFiles
 import Settings
 import StateFiles
 import Support

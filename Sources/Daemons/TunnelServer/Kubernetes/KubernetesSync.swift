@@ -3,6 +3,7 @@ import Kubernetes
 import Logging
 import NIOCore
 import Observability
+import ServerFiles
 import Settings
 import StateFiles
 import Support

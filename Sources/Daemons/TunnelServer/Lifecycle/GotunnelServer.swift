@@ -7,6 +7,7 @@ import Identity
 import Logging
 import NIOCore
 import NIOPosix
+import ServerFiles
 import ServiceLifecycle
 import Settings
 import StateFiles

@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import NodeNetwork
 import Observability
+import ServerFiles
 import Settings
 import Support
 import Synchronization

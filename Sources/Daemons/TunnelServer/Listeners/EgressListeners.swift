@@ -5,6 +5,7 @@ import Identity
 import Logging
 import NIOCore
 import NIOPosix
+import ServerFiles
 import Settings
 import Synchronization
 import TLSProviders

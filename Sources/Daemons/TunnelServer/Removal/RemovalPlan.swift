@@ -1,6 +1,7 @@
 import AdminModel
 import ClusterAPI
 import ClusterRecords
+import ServerFiles
 import Support
 import TunnelWire
 

@@ -3,6 +3,7 @@ import ClusterAPI
 import Daemon
 import Kubernetes
 import NIOCore
+import ServerFiles
 import Settings
 import Support
 import Synchronization
