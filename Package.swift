@@ -24,9 +24,9 @@ let strict: [SwiftSetting] = [
 
 /// These modules do no work per byte or frame, so release builds optimise them for size (docs/reference/platforms.md#size).
 let sizeOptimised: Set = [
-    "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon", "DaemonCommands",
-    "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning", "Recovery",
-    "ServerFiles", "Settings", "StateFiles", "Systemd", "gotunnelctl",
+    "Addresses", "AdminClient", "AdminModel", "AdminOutput", "AdminServer", "ClusterEtcd", "ClusterRecords", "Daemon",
+    "DaemonCommands", "Doctor", "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "PacketTrace", "Provisioning",
+    "Recovery", "ServerFiles", "Settings", "StateFiles", "Systemd", "gotunnelctl",
 ]
 
 let fastLinker = "-use-ld=lld"
@@ -188,6 +188,7 @@ let package = Package(
         // Admin
         library("AdminClient", in: .admin, ["AdminModel", "Support", "TunnelWire", "AsyncHTTPClient", "NIOCore", "NIOHTTP1"]),
         library("AdminModel", in: .admin, ["Support"]),
+        library("AdminOutput", in: .admin, ["AdminModel", "Support"]),
         library(
             "AdminServer", in: .admin,
             [
@@ -257,10 +258,10 @@ let package = Package(
         library(
             "Doctor", in: .setup,
             [
-                "Addresses", "AdminClient", "AdminModel", "CNetlink", "Daemon", "Enrolment", "Identity", "Intercept",
-                "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning", "ServerFiles",
-                "Settings", "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "NIOCore",
-                "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
+                "Addresses", "AdminClient", "AdminModel", "AdminOutput", "CNetlink", "Daemon", "Enrolment", "Identity",
+                "Intercept", "Kubernetes", "KubernetesSetup", "Netlink", "NodeNetwork", "PacketTrace", "Provisioning",
+                "ServerFiles", "Settings", "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelTransport",
+                "TunnelWire", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS", "X509", "Yams",
             ]),
         library(
             "KubernetesSetup", in: .setup,
@@ -300,7 +301,8 @@ let package = Package(
         program(
             "gotunnelctl", in: .programs,
             [
-                "Addresses", "AdminClient", "AdminModel", "AdminServer", "ClusterRecords", "Daemon", "DaemonCommands", "Doctor",
+                "Addresses", "AdminClient", "AdminModel", "AdminOutput", "AdminServer", "ClusterRecords", "Daemon",
+                "DaemonCommands", "Doctor",
                 "Enrolment", "Identity", "KubernetesSetup", "MachineSetup", "Netlink", "Provisioning", "Recovery", "Settings",
                 "StateFiles", "Support", "TLSProviders", "TunnelClient", "TunnelTransport", "TunnelWire", "ArgumentParser",
                 "Logging", "NIOCore", "NIOPosix",
@@ -342,7 +344,10 @@ let package = Package(
         // Tests.
         tests(
             "AdminTests",
-            ["Addresses", "AdminClient", "AdminModel", "AdminServer", "Instruments", "Observability", "Support", "Logging"]),
+            [
+                "Addresses", "AdminClient", "AdminModel", "AdminOutput", "AdminServer", "Instruments", "Observability",
+                "Support", "Logging",
+            ]),
         tests("ClusterCoreTests", ["ClusterAPI", "ClusterCore", "Support", "TunnelWire", "NIOCore"]),
         tests("ClusterEtcdTests", ["ClusterAPI", "ClusterCore", "ClusterEtcd", "Support", "TunnelWire", "NIOCore"]),
         tests(
@@ -362,7 +367,7 @@ let package = Package(
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings", "AsyncHTTPClient", "NIOCore"]),
         tests("MachineSetupTests", ["AdminModel", "Doctor", "MachineSetup", "Netlink", "Provisioning", "Settings", "TestKit"]),
-        tests("NodeNetworkTests", ["Addresses", "Netlink", "NodeNetwork", "Settings", "Support"]),
+        tests("NodeNetworkTests", ["Addresses", "AdminModel", "Netlink", "NodeNetwork", "Settings", "Support"]),
         tests("PacketTraceTests", ["Addresses", "AdminModel", "Netlink", "PacketTrace", "Settings"]),
         tests(
             "ProvisioningTests",

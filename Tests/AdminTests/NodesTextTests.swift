@@ -1,5 +1,5 @@
-import AdminClient
 import AdminModel
+import AdminOutput
 import Testing
 
 @Suite struct NodesTextTests {

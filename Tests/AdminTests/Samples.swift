@@ -7,9 +7,9 @@ enum Samples {
     static let process = ProcessStatus(
         pid: 42, startedAt: time, uptimeSeconds: 12.5, memoryBytes: 1024, memoryBudgetBytes: 536_870_912,
         residentBytes: 30_000_000,
-        openFds: 17)
+        openFds: 17, tls: TLSStatus(provider: "openssl", version: "3.5"))
     static let server = ServerStatus(
-        name: "controller-1", version: "0.1.0", ready: true, draining: false, clients: 2, streams: 5,
+        name: "controller-1", version: "0.8.0", ready: true, draining: false, clients: 2, streams: 5,
         services: [
             ServiceStatus(
                 name: "apiserver", healthy: true,
@@ -20,7 +20,7 @@ enum Samples {
         ], process: process,
         sessions: SessionTotals(linked: 2, resumes: 3, resumedBytes: 70_000, replayBytes: 100, bytesIn: 1, bytesOut: 2))
     static let client = ClientStatus(
-        name: "k8s-worker-01", version: "0.1.0", ready: true,
+        name: "k8s-worker-01", version: "0.8.0", ready: true,
         links: [
             LinkStatus(server: "controller-1", addr: "203.0.113.11:17000", state: .active, rttSeconds: 0.0005, since: time),
             LinkStatus(server: nil, addr: "203.0.113.12:17000", state: .down, since: time, reason: "connection refused"),

@@ -1,5 +1,5 @@
-import AdminClient
 import AdminModel
+import AdminOutput
 import Support
 import Testing
 
@@ -30,7 +30,7 @@ import Testing
                 The controller controller-1 is ready.
                   controllers   2 of 3 online, c2 leads
                   workers       2 of 3 online
-                  version       0.1.0, up 12s
+                  version       0.8.0, up 12s
 
                 WARNING: 1 worker is offline: w3
                 WARNING: disk: it is full
@@ -45,7 +45,7 @@ import Testing
     @Test func theCountersComeLastAndOnlyOnRequest() {
         for status in [DaemonStatus.server(self.controller), .client(Samples.client)] {
             let verbose = self.text(status, isVerbose: true)
-            #expect(verbose.hasPrefix(self.text(status)) && verbose.hasSuffix("fds 17\n"))
+            #expect(verbose.hasPrefix(self.text(status)) && verbose.hasSuffix("tls openssl (3.5)\n"))
             #expect(!self.text(status).contains("sessions"))
         }
     }
@@ -61,7 +61,7 @@ import Testing
         #expect(
             self.text(.client(status)) == """
                 The worker k8s-worker-01 is NOT READY: it has no link to a controller.
-                  version       0.1.0, up 12s
+                  version       0.8.0, up 12s
 
                 SERVER  ADDR  LINK  RTT  SINCE
                 -       a:1   down    -  4m10s ago

@@ -9,30 +9,35 @@ import Testing
 
     private let processText =
         #""process":{"memory_budget_bytes":536870912,"memory_bytes":1024,"open_fds":17,"pid":42,"resident_bytes":30000000,"#
-        + #""started_at":"2025-01-31T09:05:07.042Z","uptime_seconds":12.5}"#
+        + #""started_at":"2025-01-31T09:05:07.042Z","tls":{"provider":"openssl","version":"3.5"},"uptime_seconds":12.5}"#
 
     @Test func serverStatus() throws {
         #expect(
             try text(DaemonStatus.server(Samples.server))
-                == #"{"clients":2,"cluster":null,"draining":false,"kind":"server","leader":null,"#
+                == #"{"clients":2,"cluster":null,"cluster_clients":0,"committed":[],"config":"","draining":false,"#
+                + #""kind":"server","leader":null,"#
                 + #""name":"controller-1","peers":[],"# + processText
                 + #","ready":true,"role":"single","services":[{"healthy":true,"#
                 + #""name":"apiserver","targets":[{"addr":"127.0.0.1:6443","healthy":true,"reason":null},"#
                 + #"{"addr":"127.0.0.1:6444","healthy":false,"reason":"refused"}]}],"sessions":{"bytes_in":1,"bytes_out":2,"linked":2,"#
-                + #""replay_bytes":100,"resumed_bytes":70000,"resumes":3,"waiting":0},"streams":5,"term":0,"version":"0.1.0","voters":[]}"#
+                + #""replay_bytes":100,"resumed_bytes":70000,"resumes":3,"waiting":0},"streams":5,"term":0,"#
+                + #""version":"0.8.0","voters":[],"worker_versions":[],"workers":{"offline":0,"offline_names":[],"online":0}}"#
         )
     }
 
     @Test func clientStatus() throws {
         #expect(
-            try text(DaemonStatus.client(Samples.client)) == #"{"draining":false,"exposures":[{"healthy":true,"name":"kubelet","#
-                + #""port":null,"reason":null,"target":"127.0.0.1:10250"},{"healthy":false,"name":"ssh","port":20022,"reason":"refused","#
+            try text(DaemonStatus.client(Samples.client)) == #"{"config":"","draining":false,"#
+                + #""exposures":[{"accepted_by":[],"healthy":true,"name":"kubelet","#
+                + #""port":null,"reason":null,"refused_by":[],"target":"127.0.0.1:10250"},"#
+                + #"{"accepted_by":[],"healthy":false,"name":"ssh","port":20022,"reason":"refused","refused_by":[],"#
                 + #""target":"127.0.0.1:22"}],"forwards":[{"healthy":true,"listen":"127.0.0.1:6443","reason":null,"#
                 + #""service":"apiserver"}],"kind":"client","links":[{"addr":"203.0.113.11:17000","reason":null,"rtt_seconds":0.0005,"#
                 + #""server":"controller-1","since":"2025-01-31T09:05:07.042Z","state":"active"},{"addr":"203.0.113.12:17000","#
                 + #""reason":"connection refused","rtt_seconds":null,"server":null,"since":"2025-01-31T09:05:07.042Z","state":"down"}],"#
-                + #""name":"k8s-worker-01","# + processText + #","ready":true,"sessions":{"bytes_in":0,"bytes_out":0,"linked":0,"#
-                + #""replay_bytes":0,"resumed_bytes":0,"resumes":0,"waiting":0},"streams":1,"version":"0.1.0"}"#)
+                + #""name":"k8s-worker-01","# + processText + #","ready":true,"#
+                + #""redundancy":{"controllers":[],"state":"unchecked"},"services":[],"sessions":{"bytes_in":0,"bytes_out":0,"linked":0,"#
+                + #""replay_bytes":0,"resumed_bytes":0,"resumes":0,"waiting":0},"streams":1,"version":"0.8.0"}"#)
     }
 
     @Test func rows() throws {

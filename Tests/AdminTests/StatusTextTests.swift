@@ -1,17 +1,20 @@
 import Testing
 
-@testable import AdminClient
 @testable import AdminModel
+@testable import AdminOutput
 @testable import Support
 
 @Suite struct StatusTextTests {
     @Test func aServer() {
         #expect(
             StatusText.render(.server(Samples.server)) == """
-                controller-1: server 0.1.0, single, ready
+                controller-1: server 0.8.0, single, ready
+                workers:
+                  0 of 0 online
                 this server:
                   clients 2   streams 5   sessions 2 linked, 0 waiting   resumes 3 (68 KiB sent again)
                   up 12s   buffers 1.0 KiB of 512 MiB   resident 28 MiB   fds 17
+                  tls openssl (3.5)
 
                 SERVICE    HEALTHY  TARGETS
                 apiserver  yes      127.0.0.1:6443, 127.0.0.1:6444 (refused)
@@ -31,8 +34,11 @@ import Testing
         status.services = []
         status.peers = [PeerStatus(name: "controller-2", addr: "10.0.0.12:17000", state: .alive, rttSeconds: 0.001)]
         let text = StatusText.render(.server(status))
-        #expect(text.hasPrefix("controller-1: server 0.1.0, follower, NOT READY: draining\n"))
-        #expect(text.contains("\ncluster:\n  clients 9   leader controller-2   term 7\nthis server:\n  clients 2   "))
+        #expect(text.hasPrefix("controller-1: server 0.8.0, follower, NOT READY: draining\n"))
+        #expect(
+            text.contains(
+                "\ncluster:\n  clients 9   leader controller-2   term 7\nworkers:\n  0 of 0 online\nthis server:\n  clients 2   ")
+        )
         #expect(
             text.hasSuffix(
                 "PEER          ADDR             STATE     RTT  VERSION\ncontroller-2  10.0.0.12:17000  alive  1.0 ms  -\n"))
@@ -41,9 +47,10 @@ import Testing
     @Test func aClient() {
         #expect(
             StatusText.render(.client(Samples.client)) == """
-                k8s-worker-01: client 0.1.0, ready
+                k8s-worker-01: client 0.8.0, ready
                 streams 1   sessions 0 linked, 0 waiting   resumes 0
                 up 12s   buffers 1.0 KiB of 512 MiB   resident 28 MiB   fds 17
+                tls openssl (3.5)
 
                 SERVER        ADDR                LINK        RTT  SINCE                 REASON
                 controller-1  203.0.113.11:17000  active  0.50 ms  2025-01-31T09:05:07Z  -

@@ -44,11 +44,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ("connection refused", [String]?.some([]), "start 127.0.0.1:22"),
+        ("connection refused", [String](), "start 127.0.0.1:22"),
         ("c1: exposure ssh is not allowed: add it to server.clients", ["c1"], nil),
-        ("an earlier version does not say who objects", nil, nil),
     ])
-    func aTargetIsBlamedOnlyIfNoServerHasRefused(reason: String, refusedBy: [String]?, remedy: String?) {
+    func aTargetIsBlamedOnlyIfNoServerHasRefused(reason: String, refusedBy: [String], remedy: String?) {
         var exposure = ExposureStatus(name: "ssh", target: "127.0.0.1:22", port: 20_022, healthy: false, reason: reason)
         exposure.refusedBy = refusedBy
         let status = ClientStatus(

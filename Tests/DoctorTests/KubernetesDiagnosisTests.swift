@@ -10,31 +10,39 @@ import TunnelWire
 @Suite struct KubernetesDiagnosisTests {
     private static let socket = "/run/egress.sock"
 
+    private struct Facts {
+        var egress: EgressFacts
+        var cluster: ClusterFacts
+    }
+
     /// Nodes `w0`, `w1` and so on.
     private func controller(
-        _ outcomes: [TLSOutcome?] = [], daemon: DaemonFacts = server(), _ change: (inout EgressFacts) -> Void = { _ in }
+        _ outcomes: [TLSOutcome?] = [], daemon: DaemonFacts = server(), _ change: (inout Facts) -> Void = { _ in }
     ) throws -> [Finding] {
         let yaml = "server: {token: \(String(repeating: "0123456789abcdef", count: 4)), egress: {socket: \(Self.socket)}}"
         let settings = try SettingsLoader.check(text: yaml, name: "", in: .current(environment: [:]))
-        var facts = EgressFacts(
+        let egress = EgressFacts(
             listeners: settings.server?.egress?.listeners,
-            apiserver: .init(selector: .socket(Self.socket, isVisible: true, isOurs: true), userID: 0, dialsByName: true),
-            cluster: .nodes(outcomes.indices.map { Node(name: "w\($0)") }),
+            apiserver: .init(selector: .socket(Self.socket, isVisible: true, isOurs: true), userID: 0, dialsByName: true))
+        let cluster = ClusterFacts(
+            access: .nodes(outcomes.indices.map { Node(name: "w\($0)") }),
             kubelets: outcomes.enumerated().map { .init(node: "w\($0)", target: "w\($0):10250", outcome: $1) })
+        var facts = Facts(egress: egress, cluster: cluster)
         change(&facts)
-        return EgressDiagnosis.findings(facts, daemon: daemon)
+        facts.cluster.isDirect = facts.egress.isDirect
+        return EgressDiagnosis.findings(facts.egress, daemon: daemon) + ClusterDiagnosis.findings(facts.cluster, daemon: daemon)
     }
 
     @Test func theApiserverMustUseThisSocket() throws {
         func findings(_ selector: ApiserverFacts.Selector) throws -> [Finding] {
-            try self.controller { $0.apiserver?.selector = selector }
+            try self.controller { $0.egress.apiserver?.selector = selector }
         }
         #expect(try Set(self.controller().map(\.status)) == [.ok])
         #expect(try findings(.unset).blames(.egress, .fault, "--egress-selector-config-file"))
         #expect(try findings(.unusable(file: "/e.yaml")).blames(.egress, .fault, "/e.yaml"))
         #expect(try findings(.socket(Self.socket, isVisible: false, isOurs: false)).blames(.egress, .fault, "mount"))
         #expect(try findings(.socket("/other", isVisible: true, isOurs: false)).blames(.egress, .fault, "udsName"))
-        #expect(try self.controller { $0.apiserver?.userID = 7 }.blames(.egress, .fault, "allow_uids"))
+        #expect(try self.controller { $0.egress.apiserver?.userID = 7 }.blames(.egress, .fault, "allow_uids"))
     }
 
     @Test func theNodeNetworkNeedsNoEgress() throws {
@@ -42,7 +50,7 @@ import TunnelWire
             _ outcome: TLSOutcome = .connected(names: []), selector: ApiserverFacts.Selector = .unset, byName: Bool = false
         ) throws -> [Finding] {
             try self.controller([outcome]) {
-                ($0.listeners, $0.hasNodeNetwork, $0.apiserver) = (
+                ($0.egress.listeners, $0.egress.hasNodeNetwork, $0.egress.apiserver) = (
                     nil, true, .init(selector: selector, userID: 0, dialsByName: byName)
                 )
             }
@@ -61,9 +69,9 @@ import TunnelWire
     }
 
     @Test func kubeletsAreSkippedWithTheReason() throws {
-        let unauthorized = try self.controller { $0.cluster = .failed(APIError(status: 401, "Unauthorized")) }
+        let unauthorized = try self.controller { $0.cluster.access = .failed(APIError(status: 401, "Unauthorized")) }
         #expect(unauthorized.blames(.kubernetes, .fault, "renew") && unauthorized[.kubelet].map(\.status) == [.skipped])
-        let closed = try self.controller { ($0.obstacle, $0.cluster) = (.notListening, .nodes([Node(name: "w0")])) }
+        let closed = try self.controller { ($0.egress.obstacle, $0.cluster.access) = (.notListening, .nodes([Node(name: "w0")])) }
         #expect(closed.blames(.egress, .fault, "nothing listens") && closed[.kubelet].map(\.status) == [.skipped])
         #expect(try self.controller(daemon: daemon(.stopped))[.kubelet].contains { $0.says(.skipped, "not running") })
     }
@@ -118,13 +126,14 @@ import TunnelWire
     }
 
     @Test func interception() throws {
-        func findings(_ routes: (RouteRow, TLSOutcome)...) throws -> [Finding] {
+        func findings(_ addresses: (ApiserverStatus, TLSOutcome)...) throws -> [Finding] {
             let facts = WorkerFacts(
-                interception: .routes(routes), kubelet: try address("127.0.0.1:10250"), kubeletOutcome: .connected(names: []))
+                interception: .addresses(addresses), kubelet: try address("127.0.0.1:10250"),
+                kubeletOutcome: .connected(names: []))
             return WorkerDiagnosis.findings(facts, mark: 0x1000)
         }
-        let route = RouteRow(destination: "10.0.0.11:6443", kind: .intercept)
-        let refused = RouteRow(destination: "api:6443", kind: .intercept, state: .refused, reason: "does not resolve")
+        let route = ApiserverStatus(addr: "10.0.0.11:6443", way: .intercepted)
+        let refused = ApiserverStatus(addr: "api:6443", way: .skipped, problem: "does not resolve")
         #expect(try Set(findings((route, .connected(names: []))).map(\.status)) == [.ok])
         #expect(try findings().blames(.interception, .fault, "server.kubernetes"))
         #expect(try findings((route, .unreachable("timed out"))).blames(.interception, .fault, "meta mark & 0x1000"))

@@ -30,7 +30,8 @@ import Testing
 
     @Test func aRunningDaemon() {
         #expect(DaemonDiagnosis.daemon(server()).says(.ok))
-        #expect(DaemonDiagnosis.daemon(server { $0.version = "0.1.0" }).says(.warning, "gotunnelctl upgrade"))
+        #expect(DaemonDiagnosis.daemon(server { $0.version = "0.8.1" }).says(.warning, "gotunnelctl upgrade"))
+        #expect(DaemonDiagnosis.daemon(daemon(.outdated("install 0.8.0 there first"))).says(.fault, "install 0.8.0"))
         #expect(DaemonDiagnosis.daemon(server { ($0.draining, $0.reason) = (true, "draining") }).says(.warning, "undrain"))
         #expect(DaemonDiagnosis.daemon(daemon(.forbidden("no permission"))).says(.skipped, "no permission"))
     }

@@ -8,7 +8,7 @@ import Testing
 @Suite struct NodeHealthTests {
     private var health = NodeHealth(
         node: Node(name: "w1", addresses: [.address(IPAddress(ipv4: 0xC613_0001))]),
-        route: RouteRow(destination: "198.19.0.1", kind: .nodeNetwork, via: .client("w1")), echo: .answered(size: 1_500),
+        route: NodeAddressStatus("198.19.0.1", carrier: .init(.worker, "w1")), echo: .answered(size: 1_500),
         kubelet: .connected(names: []))
 
     private var rows: [Finding] { NodeHealthDiagnosis.rows([self.health], total: 1) }
@@ -30,19 +30,21 @@ import Testing
         #expect(self.rows.blames(.nodes, .fault, "not one of 1500 bytes"))
         self.health.echo = .failed("timeout")
         #expect(self.rows.blames(.nodes, .fault, "198.19.0.1 does not answer"))
-        self.health.route?.reason = "its client is not linked"
+        self.health.route = self.health.route?.with(.offline, "its client is not linked")
         #expect(self.rows.blames(.nodes, .fault, "not linked"))
     }
 
     @Test func aLargeClusterIsSampledWithItsSuspects() {
         let names = (10..<40).map { "w\($0)" }
-        var cluster = EgressFacts(cluster: .nodes(names.map { Node(name: $0) }))
+        var cluster = ClusterFacts(access: .nodes(names.map { Node(name: $0) }))
         cluster.kubelets = names.map {
             .init(node: $0, target: "", outcome: $0 == "w39" ? .unreachable("") : .connected(names: []))
         }
         func selection(isComplete: Bool) -> [NodeHealth] {
-            NodeHealthProbe(cluster: cluster, routes: [], scope: NodeScope(isComplete: isComplete) { _, _ in }, timeout: .zero)
-                .selection
+            NodeHealthProbe(
+                cluster: cluster, network: .init(), scope: NodeScope(isComplete: isComplete) { _, _ in }, timeout: .zero
+            )
+            .selection
         }
         #expect(selection(isComplete: true).count == 30)
         #expect(selection(isComplete: false).last?.node.name == "w39")

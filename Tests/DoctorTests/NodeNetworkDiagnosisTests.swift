@@ -7,34 +7,45 @@ import Testing
 @testable import Doctor
 
 @Suite struct NodeNetworkDiagnosisTests {
-    private func row(_ destination: String, _ via: String?, _ state: RouteRow.State = .ok, _ reason: String? = nil) -> RouteRow {
-        RouteRow(destination: destination, kind: .nodeNetwork, via: via.map { RouteRow.Via($0) }, state: state, reason: reason)
-    }
-
     private func findings(_ role: Role, _ change: (inout NodeNetworkFacts) -> Void = { _ in }) -> [Finding] {
-        var facts = NodeNetworkFacts(routes: [self.row("198.19.0.7", "local"), self.row("198.19.0.0/16", "tunnel")])
+        var facts = NodeNetworkFacts(network: NodeNetworkStatus(.up))
+        facts.network.address = "198.19.0.7"
         change(&facts)
         return NodeNetworkDiagnosis.findings(facts, role: role)
     }
 
     @Test func aDeviceThatIsDownHasItsReason() {
         #expect(self.findings(.client).map(\.status) == [.ok])
-        #expect(self.findings(.client) { $0.routes = [self.row("nodes", nil, .refused, "full")] }.blames(.nodes, .fault, "full"))
-        #expect(
-            self.findings(.client) { $0.routes[1] = self.row("r", "tunnel", .offline, "no link") }.blames(
-                .nodes, .fault, "no link"))
-        #expect(self.findings(.client) { $0.routes = [] }.blames(.nodes, .fault, "restart"))
-        #expect(self.findings(.client) { ($0.routes, $0.absence) = ([], "stopped") }.map(\.status) == [.skipped])
+        #expect(self.findings(.client) { $0.network = .init(.refused, reason: "full") }.blames(.nodes, .fault, "full"))
+        let unlinked = NodeNetworkProblem(.notCarried, about: "r", "no link")
+        #expect(self.findings(.client) { $0.network.problems = [unlinked] }.blames(.nodes, .fault, "r: no link"))
+        #expect(self.findings(.client) { $0.network = .init(.off) }.blames(.nodes, .fault, "restart"))
+        #expect(self.findings(.client) { $0 = .init(absence: "stopped") }.map(\.status) == [.skipped])
         #expect(self.findings(.client) { $0 = .init(absence: "stopped", hasTUN: false) }.blames(.nodes, .fault, "modprobe tun"))
     }
 
     @Test func sideEffectsWarnAndWhatIsOutOfReachIsAFault() {
-        func with(_ row: RouteRow) -> [Finding] { self.findings(.server) { $0.routes.append(row) } }
-        #expect(with(self.row("10.0.0.11", "tunnel", .ok, "hidden")).blames(.nodes, .warning, "10.0.0.11", "hidden"))
-        #expect(with(self.row("9100/tcp", "filter", .refused, "allow_ports")).blames(.nodes, .warning, "9100/tcp"))
-        #expect(with(self.row("10.0.0.1", nil, .refused, "gateway")).blames(.nodes, .fault, "gateway"))
-        #expect(with(self.row("198.19.0.8", "client w2", .offline, "not linked")).blames(.nodes, .warning, "w2"))
-        #expect(with(self.row("198.19.0.8", "client w2", .ok, "InternalIP")).blames(.nodes, .fault, "join --node-network on w2"))
+        func own(_ kind: NodeNetworkProblem.Kind, isIPv6: Bool = false) -> [Finding] {
+            self.findings(.server) { $0.network.problems = [.init(kind, about: "subject", isIPv6: isIPv6, "message")] }
+        }
+        #expect(own(.sideEffect).blames(.nodes, .warning, "subject", "message"))
+        #expect(own(.refusedPort).blames(.nodes, .warning) && own(.refusedStrangers).problems.isEmpty)
+        #expect(own(.outOfReach).blames(.nodes, .fault) && own(.outOfReach, isIPv6: true).blames(.nodes, .warning))
+        func worker(_ kind: NodeNetworkProblem.Kind) -> [Finding] {
+            self.findings(.server) { $0.others = [NodeAddressStatus("198.19.0.8", carrier: .init(.worker, "w2")).with(kind, "")] }
+        }
+        #expect(worker(.offline).blames(.nodes, .warning, "w2") && worker(.offline)[0].says(.ok, "reaches 0 workers"))
+        #expect(worker(.wrongInternalIP).blames(.nodes, .fault, "join --node-network on w2"))
+    }
+
+    @Test func onlySingleLANHostsThatAreRoutedAreTried() {
+        let hosts: [NodeNetworkStatus.LANHost] = [
+            .init(range: "10.0.0.50/32", ports: [2_049...2_049, 3_260...3_262], routed: true),
+            .init(range: "10.0.1.0/24", ports: [22...22], routed: true),
+            .init(range: "10.9.0.1/32", ports: [22...22], routed: false),
+        ]
+        #expect(
+            ReachProbe(lanHosts: hosts, timeout: .zero).lanTargets.map(\.description) == ["10.0.0.50:2049", "10.0.0.50:3260"])
     }
 
     @Test func theKubeletMustHaveTheNodeAddress() {

@@ -53,7 +53,7 @@ import Testing
         if name != "eth0" { self.machine.add("172.30.0.1", on: name) }
         self.machine.give(stated, to: name)
         #expect(self.role(of: name) == role)
-        #expect(self.machine.state.ipv4.rows().contains { $0.via == .interface } == (stated != role))
+        #expect(self.machine.state.ipv4.reportedRoutes().contains { $0.problem?.kind == .interfaceRole } == (stated != role))
     }
 
     @Test func aWildcardClosesALineButLeavesCalicosTunnelAlone() {
@@ -161,7 +161,7 @@ import Testing
         self.machine.add("10.20.0.10", on: "eth1")
         var refusals = OutsideRefusals()
         refusals.recent.update([.init(source: ip("10.20.0.66"), interface: 3, kind: .bypassed): 4], now: Instant(nanoseconds: 0))
-        #expect(refusals.rows(self.machine.plan).first?.reason?.hasSuffix("but encrypts nothing") == true)
+        #expect(refusals.routes(self.machine.plan).first?.row.reason?.hasSuffix("but encrypts nothing") == true)
     }
 
     @Test mutating func aRefusalNamesTheKeyUntilThatIsSet() {
@@ -169,12 +169,14 @@ import Testing
         var refusals = OutsideRefusals()
         let key = OutsideRefusals.Key(source: ip("10.20.0.66"), interface: 3, kind: .routed)
         refusals.recent.update([key: 4], now: Instant(nanoseconds: 0))
-        let rows = refusals.rows(self.machine.plan)
+        let rows = refusals.routes(self.machine.plan).map(\.row)
         #expect(rows.map(\.destination) == ["from eth1"])
         #expect(rows.first?.reason?.firstMatch(of: /4 packets that 10.20.0.66 .* interfaces: \{lan: \[eth1\]\}/) != nil)
         self.machine.give(.lan, to: "eth1")
-        #expect(refusals.rows(self.machine.plan) == [])
+        #expect(refusals.routes(self.machine.plan) == [])
         refusals.recent.update([.init(source: ip("192.0.2.66"), interface: 2, kind: .routed): 1], now: Instant(nanoseconds: 0))
-        #expect(refusals.rows(self.machine.plan).map(\.via) == [.outside], "a stranger on the line is no finding")
+        #expect(
+            refusals.routes(self.machine.plan).map(\.problem?.kind) == [.refusedStrangers], "a stranger on the line is no finding"
+        )
     }
 }

@@ -66,7 +66,7 @@ import Testing
         self.machine.assignment.usedRanges = [cidr("198.19.0.0/24")]
         self.machine.route(network, via: "192.168.1.2")
         #expect(self.machine.plan.ranges.contains(where: cidr(network).overlaps) != stays)
-        #expect(self.machine.state.ipv4.rows().filter { $0.reason != nil }.map(\.state) == [.ok])
+        #expect(self.machine.state.ipv4.reportedRoutes().map(\.row).filter { $0.reason != nil }.map(\.state) == [.ok])
     }
 
     @Test func aNetworkOfTheMachineInsideTheRangeKeepsItsRoute() {
@@ -75,7 +75,10 @@ import Testing
         machine.add("198.19.128.1", length: 17, on: "eth1")
         #expect(machine.plan.problem == nil)
         #expect(Set(machine.destinations(in: Route.mainTable)) == ["198.19.0.0/17"])
-        #expect(machine.state.ipv4.rows().filter { $0.state == .refused }.map(\.destination) == ["198.19.128.0/17"])
+        #expect(
+            machine.state.ipv4.reportedRoutes().map(\.row).filter { $0.state == .refused }.map(\.destination) == [
+                "198.19.128.0/17"
+            ])
         machine.assignment.address = ip("198.19.128.2")
         #expect(machine.plan.problem?.contains("overlaps this machine's network 198.19.128.0/17") == true)
     }
@@ -89,7 +92,9 @@ import Testing
         #expect(routes.allSatisfy { $0.source == ip("10.0.0.11") } && routes[0].metric < routes[1].metric)
         machine.assignment.kind = .controller(.init(internalIP: ip("10.0.0.11"), fallbacks: [ip("172.16.0.1")]))
         #expect(machine.destinations(in: Route.mainTable).count == 1)
-        #expect(machine.state.ipv4.rows()[0].reason?.contains("no other controller is on this machine's subnet") == true)
+        #expect(
+            machine.state.ipv4.reportedRoutes().map(\.row)[0].reason?.contains("no other controller is on this machine's subnet")
+                == true)
     }
 
     @Test(arguments: [
@@ -121,13 +126,13 @@ import Testing
         drops.update([hidden: 5], now: start)
         drops.restart(from: [unknown: 2])
         drops.update([unknown: 3], now: start + .seconds(300))
-        let reasons = drops.rows(self.machine.state).compactMap(\.reason)
+        let reasons = drops.routes(self.machine.state).map(\.row).compactMap(\.reason)
         #expect(reasons.count == 2)
         #expect(reasons[0].hasPrefix("dropped 5 packets") && reasons[0].contains("ip rule"))
         #expect(reasons[1].hasPrefix("dropped 1 packet ") && reasons[1].contains("InternalIP"))
         #expect(drops.takeUncounted() == 8)
         drops.update([unknown: 3], now: start + .seconds(601))
-        #expect(drops.rows(self.machine.state).map(\.destination) == ["203.0.113.7"])
+        #expect(drops.routes(self.machine.state).map(\.row).map(\.destination) == ["203.0.113.7"])
     }
 
     @Test func theStoredFormatOpens() throws {

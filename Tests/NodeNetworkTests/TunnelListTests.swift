@@ -28,7 +28,9 @@ import Testing
         #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "192.168.1.77"].map(cidr))
         #expect(self.machine.list.ranges(.routers) == [cidr("192.168.1.1")])
         #expect(
-            self.machine.state.ipv4.rows().filter { $0.state == .refused }.map(\.destination) == ["192.168.1.1", "192.168.1.10"])
+            self.machine.state.ipv4.reportedRoutes().map(\.row).filter { $0.state == .refused }.map(\.destination) == [
+                "192.168.1.1", "192.168.1.10",
+            ])
     }
 
     @Test mutating func aPodsAddressIsNoMachineUnlessAControllerHasIt() {

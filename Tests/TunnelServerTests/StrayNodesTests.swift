@@ -27,21 +27,21 @@ import TunnelWire
     func aNodeWithAWorkersLANAddress(node: String, isLinkSource: Bool, isNeighbour: Bool, isStray: Bool) throws {
         let strays = try self.strays(
             node: node, claims: ["w1": "192.168.1.10"], isLinkSource: isLinkSource, isNeighbour: isNeighbour)
-        #expect(strays.rows.contains { $0.reason?.contains("the worker w1") ?? false } == isStray)
+        #expect(strays.addresses.contains { $0.problem?.message.contains("the worker w1") ?? false } == isStray)
         let answers = Dictionary(uniqueKeysWithValues: strays.suspects.compactMap(\.address).map { ($0, false) })
         #expect(strays.guarded(answers: answers).keys.map(\.description) == (isStray ? [node] : []))
     }
 
     @Test(arguments: [false, true]) func aPublicAddressIsGuardedOnlyIfTheLinkComesFromIt(isLinkSource: Bool) throws {
         let strays = try self.strays(node: "198.51.100.7", claims: ["w1": "198.51.100.7"], isLinkSource: isLinkSource)
-        #expect(strays.rows.count == 1)
+        #expect(strays.addresses.count == 1)
         #expect(strays.suspects.isEmpty)
         #expect(strays.guarded(answers: [:]).isEmpty != isLinkSource)
     }
 
     @Test func twoHomesWithOneAddressAreBothNamed() throws {
         let strays = try self.strays(node: "192.168.1.10", claims: ["w1": "192.168.1.10", "w2": "192.168.1.10"])
-        #expect(strays.rows.first?.reason?.contains("the worker w1 or w2") == true)
+        #expect(strays.addresses.first?.problem?.message.contains("the worker w1 or w2") == true)
     }
 
     @Test(arguments: [(nil, false), (true, false), (false, true)] as [(Bool?, Bool)])

@@ -312,6 +312,8 @@ package struct AdminClient: Sendable {
     package static func decode<Value: Decodable>(_ bytes: [UInt8]) throws -> Value {
         do {
             return try AdminJSON.decode(from: bytes)
+        } catch let error as OutdatedDaemon {
+            throw error
         } catch {
             throw AdminClientError(
                 description:

@@ -14,6 +14,7 @@ package protocol AdminSource: Sendable {
     func streams() async throws -> [StreamRow]
     func routes() async throws -> [RouteRow]
     func paths() async throws -> [PathRow]
+    func nodeNetworkOverview() async throws -> NodeNetworkOverview
 
     /// Opens a connection to `host:port` as the egress listener would, and says where it went. Throws 502 with the reason if not.
     func openTest(target: String) async throws -> ActionResult
@@ -67,6 +68,7 @@ extension AdminSource {
 
     package func nodes() async throws -> [NodeRow] { throw AdminError.needsController }
     package func routes() async throws -> [RouteRow] { [] }
+    package func nodeNetworkOverview() async throws -> NodeNetworkOverview { throw AdminError.needsController }
 
     package func announce(_ request: AnnounceRequest) async throws -> AnnounceResult { throw AdminError.needsController }
 

@@ -26,22 +26,24 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var instance: String?
     /// The parts that have not started, each with its key and the reason, while the client keeps trying; left out otherwise.
     package var problems: [String]?
-    /// The absolute path of its configuration file; nil, like `services`, from a daemon before version 0.3.0.
-    package var config: String?
+    /// The absolute path of its configuration file.
+    package var config: String = ""
     /// The services that its linked servers offer it, sorted.
-    package var services: [String]?
+    package var services: [String] = []
     /// The cluster's Kubernetes distribution, such as `k3s`; left out for kubeadm, and until a server has said so.
     package var distribution: String?
     /// The client's address in the node network; left out if it has none.
     package var nodeAddress: String?
     /// The kernel modules for lack of which it carries the node network without interception; left out otherwise.
     package var kernelLacks: [String]?
-    /// Nil from a daemon before version 0.8.0.
-    package var redundancy: RedundancyStatus?
+    package var redundancy = RedundancyStatus(.unchecked, controllers: [])
+    /// Nil only from a daemon of 0.8.0; read it with ``DaemonStatus/nodeNetwork()``.
+    package var nodeNetwork: NodeNetworkStatus?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
         case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress, kernelLacks, redundancy
+        case nodeNetwork
     }
 
     package init(
@@ -151,9 +153,9 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
     package var `protocol`: String?
     /// The address that its port listens on; left out if the servers choose it.
     package var bind: String?
-    /// The linked servers that have accepted it, and those that have not; nil from a daemon before version 0.3.0.
-    package var acceptedBy: [String]?
-    package var refusedBy: [String]?
+    /// The linked servers that have accepted it, and those that have not.
+    package var acceptedBy: [String] = []
+    package var refusedBy: [String] = []
     /// By server, the address that its port listens on; left out if no server has said so.
     package var listensOn: [String: String]?
     /// The `reason` in a form for programs; left out if it has none.
@@ -188,8 +190,8 @@ package enum DaemonStatus: Codable, Sendable, Equatable {
         }
     }
 
-    /// The absolute path of the daemon's configuration file; nil from an older one.
-    package var config: String? {
+    /// The absolute path of the daemon's configuration file.
+    package var config: String {
         switch self {
         case .server(let status): status.config
         case .client(let status): status.config
@@ -197,18 +199,17 @@ package enum DaemonStatus: Codable, Sendable, Equatable {
     }
 
     private enum CodingKeys: CodingKey {
-        case kind
+        case kind, name, version
     }
 
+    /// Throws ``OutdatedDaemon`` for a daemon that is too old to link with this version, whose status may lack any other key.
     package init(from decoder: any Decoder) throws {
-        let kind = try decoder.container(keyedBy: CodingKeys.self).decode(String.self, forKey: .kind)
-        guard kind == "client" else {
-            self = .server(try ServerStatus(from: decoder))
-            return
-        }
-        var status = try ClientStatus(from: decoder)
-        status.addCausesOfOlderVersion()
-        self = .client(status)
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        let name: String = try container.decode(String.self, forKey: .name)
+        let version: String = try container.decode(String.self, forKey: .version)
+        if let refusal = Version.refusal(of: name, running: version) { throw OutdatedDaemon(refusal) }
+        let isClient: Bool = try container.decode(String.self, forKey: .kind) == "client"
+        self = try isClient ? .client(ClientStatus(from: decoder)) : .server(ServerStatus(from: decoder))
     }
 
     package func encode(to encoder: any Encoder) throws {

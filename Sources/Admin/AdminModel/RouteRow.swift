@@ -66,7 +66,4 @@ extension RouteRow {
         guard case .client(let name)? = self.via else { return nil }
         return name
     }
-
-    /// Meaningful only for a row of the node network.
-    package var isIPv6: Bool { self.destination.contains(":") }
 }

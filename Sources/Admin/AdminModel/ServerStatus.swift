@@ -41,8 +41,8 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var peers: [PeerStatus]
     /// How many clients have a session here.
     package var clients: Int
-    /// How many client names have a session on any server; nil from a daemon of version 0.1.0.
-    package var clusterClients: Int?
+    /// How many client names have a session on any server.
+    package var clusterClients: Int
     /// How many streams are open here.
     package var streams: Int
     package var services: [ServiceStatus]
@@ -54,16 +54,13 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var settingsProblem: String?
     /// Absent if the files of all linked servers agree.
     package var policyDifferences: [PolicyDifference]?
-    /// The linked servers of versions before 0.3.0, which neither report their policy nor apply the cluster settings.
-    package var policyUnknown: [String]?
-    /// Nil from a daemon before version 0.3.0.
-    package var workers: WorkerTotals?
-    /// The ten most frequent; nil from a daemon before version 0.5.0.
-    package var workerVersions: [VersionCount]?
+    package var workers = WorkerTotals(online: 0, offline: 0, offlineNames: [])
+    /// The ten most frequent.
+    package var workerVersions: [VersionCount] = []
     /// The voters that have come back with another state directory, and so cannot vote; absent if there are none.
     package var lostVotes: [String]?
-    /// The era, term and sequence number of the latest change that this server knows to be committed; nil before version 0.5.0.
-    package var committed: [UInt64]?
+    /// The era, term and sequence number of the latest change that this server knows to be committed.
+    package var committed: [UInt64] = []
     /// The elections that this process has seen in the last 30 minutes; absent if there were none.
     package var recentElections: Int?
     /// Present while controllers of this cluster run apart from this one after a restore.
@@ -74,14 +71,16 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var findings: [ReportedFinding]?
     /// True if the cluster settings say `redundancy: {quorum: false}`; absent otherwise.
     package var acceptsTwoVoters: Bool?
-    /// The absolute path of its configuration file; nil from a daemon before version 0.8.0.
-    package var config: String?
+    /// The absolute path of its configuration file.
+    package var config: String = ""
+    /// Nil only from a daemon of 0.8.0; read it with ``DaemonStatus/nodeNetwork()``.
+    package var nodeNetwork: NodeNetworkStatus?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
-        case settingsRevision, settingsProblem, policyDifferences, policyUnknown, workers, lostVotes, committed
-        case workerVersions, recentElections, findings, split, removed, acceptsTwoVoters, config
+        case settingsRevision, settingsProblem, policyDifferences, workers, lostVotes, committed
+        case workerVersions, recentElections, findings, split, removed, acceptsTwoVoters, config, nodeNetwork
     }
 
     package init(
@@ -89,7 +88,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         cluster: String? = nil, voters: [String] = [], servers: [String]? = nil, engine: String? = nil,
         engineWarning: String? = nil,
         etcdEndpoint: String? = nil, waiting: String? = nil, ready: Bool, reason: String? = nil, draining: Bool,
-        peers: [PeerStatus] = [], clients: Int, clusterClients: Int? = nil, streams: Int,
+        peers: [PeerStatus] = [], clients: Int, clusterClients: Int = 0, streams: Int,
         services: [ServiceStatus], process: ProcessStatus, sessions: SessionTotals = SessionTotals()
     ) {
         self.name = name
@@ -170,7 +169,7 @@ package struct PeerStatus: Codable, Sendable, Equatable {
     package var build: String?
     /// What it reports of itself while it answers; left out if there is nothing.
     package var findings: [ReportedFinding]?
-    /// Whether it has dialled a link to this server. Only `/v1/peers` has it, from version 0.7.0 on.
+    /// Whether it has dialled a link to this server. Only `/v1/peers` has it.
     package var dialsIn: Bool?
 
     private enum CodingKeys: String, CodingKey {
@@ -253,8 +252,7 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
     package var offload: String?
     /// The roles that the node network gives the machine's interfaces; left out without it.
     package var interfaces: [InterfaceStatus]?
-    /// Nil from a daemon of version 0.1.0.
-    package var tls: TLSStatus?
+    package var tls: TLSStatus
     /// The version of the package from which it was started; left out if it is not installed.
     package var build: String?
 
@@ -265,7 +263,8 @@ package struct ProcessStatus: Codable, Sendable, Equatable {
 
     package init(
         pid: Int32, startedAt: Timestamp, uptimeSeconds: Double, memoryBytes: Int, memoryBudgetBytes: Int, residentBytes: Int,
-        openFds: Int, handoff: HandoffStatus? = nil, congestionControl: String? = nil, tls: TLSStatus? = nil
+        openFds: Int, handoff: HandoffStatus? = nil, congestionControl: String? = nil,
+        tls: TLSStatus = TLSStatus(provider: "", version: "")
     ) {
         self.tls = tls
         self.congestionControl = congestionControl

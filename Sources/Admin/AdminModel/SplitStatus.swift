@@ -8,7 +8,7 @@ package struct SplitStatus: Codable, Sendable, Equatable {
             case leaderless
             /// The controller was restored, and is the only voter on its side.
             case restored
-            /// The controller has another cluster secret, or runs a version before 0.6.0.
+            /// The controller has another cluster secret.
             case unknown
         }
 

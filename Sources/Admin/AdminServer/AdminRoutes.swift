@@ -47,6 +47,7 @@ struct AdminRoutes {
         get("/v1/status", router) { try await source.status() }
         get("/v1/enrolment", router) { try source.enrolment().list() }
         get("/v1/settings", router) { try source.clusterSettings().show() }
+        get("/v1/node-network", router) { try await source.nodeNetworkOverview() }
         list("/v1/nodes", router) { $0.page(of: try await source.nodes()) }
         list("/v1/peers", router) { $0.page(of: try await source.peers()) }
         list("/v1/clients", router) { try await source.clients($0) }

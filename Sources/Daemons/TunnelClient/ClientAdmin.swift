@@ -3,6 +3,7 @@ import Daemon
 import FoundationEssentials
 import Identity
 import NIOCore
+import NodeNetwork
 import Observability
 import Settings
 import Support
@@ -63,6 +64,7 @@ struct ClientAdmin: AdminSource {
         status.nodeAddress = self.client.nodeDevice?.assignment?.address.description
         status.kernelLacks = try await self.client.onLoop { $0.interception?.missingFeatures?.compactMap(\.module) }
         status.redundancy = try await self.client.onLoop { $0.links.reviewRedundancy() }
+        status.nodeNetwork = try await self.client.nodeNetworkStatus()
         return .client(status)
     }
 
@@ -143,9 +145,10 @@ struct ClientAdmin: AdminSource {
     }
 
     func routes() async throws -> [RouteRow] {
-        let intercepted: [RouteRow] = try await self.client.onLoop { $0.interception?.rows ?? [] }
+        let intercepted: [RouteRow] = try await self.client.apiservers().map(\.row)
+        let nodes: [RouteRow] = try await self.client.deviceReport()?.rows ?? []
         let paths: [RouteRow] = try await self.client.onLoop { $0.links.direct?.rows ?? [] }
-        return try await intercepted + (self.client.pods?.rows ?? []) + self.client.nodeRows() + paths
+        return intercepted + (self.client.pods?.rows ?? []) + nodes + paths
     }
 
     func drain(wait: Bool) async throws -> ActionResult {

@@ -226,7 +226,8 @@ package final class GotunnelClient: Service {
     private var machineFindings: [DaemonReport.Finding] {
         let problems: [DaemonReport.Finding] = self.problems.withLock { $0 }.sorted { $0.key < $1.key }.map { .init($0, $1) }
         return self.restartRisks.current + problems
-            + MachineFindings.current(routes: self.nodeDevice?.rows ?? [], budget: self.budget, certificates: self.certificates)
+            + MachineFindings.current(
+                network: self.nodeDevice?.report.status, budget: self.budget, certificates: self.certificates)
     }
 
     /// The servers that earlier runs learned. The file is only a cache, so an unusable one is not fatal.

@@ -57,7 +57,6 @@ package struct InterceptMarker: Sendable {
     }
 
     private static func remove(_ old: InterceptSettings, keeping new: InterceptSettings?) throws(KernelError) {
-        try PolicyRouting.removeStrayRoutes()
         // Such a kernel has never taken the rules.
         guard KernelFeature.missing(among: KernelFeature.interception).isEmpty else { return }
         guard let new, (new.mark, new.routeTable) == (old.mark, old.routeTable) else {

@@ -62,8 +62,6 @@ package struct KernelRules: RuleInstaller {
             listing = try Nftables.listing(of: ruleset)
         }
         self.installed[ruleset.table] = Installed(ruleset: ruleset, listing: listing, generation: generation)
-        // Until then, a table of the previous version may depend on it.
-        if before == nil, self.owners.keys.allSatisfy({ self.installed[$0] != nil }) { try self.routing.removeLegacyRouting() }
         if let sample = ruleset.sets.lazy.compactMap(\.destinations.first).first { try self.routing.verify(sample.network) }
         // A counter that has moved is not another program's doing.
         let wasChanged = (found.rules.count, found.elementCount) != (listing.rules.count, listing.elementCount)

@@ -78,40 +78,7 @@ package struct PolicyRouting: Sendable {
         return found
     }
 
-    /// Version 0.2 had a local default route, for any packet with the mark's bits. It rewrote the destination of pods'
-    /// connections to the listener's address, which therefore needs a route while those last.
-    func removeLegacyRouting() throws(KernelError) {
-        let socket = try NetlinkSocket(NETLINK_ROUTE)
-        for family in self.families {
-            guard try !Route.all(in: self.table, family, where: { $0.isLocal && $0.destination.length == 0 }).isEmpty else {
-                continue
-            }
-            let listener = self.route(to: CIDR(family.listenerAddress), of: .apiserver)
-            try socket.change(listener.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL), to: "add a route", unless: EEXIST)
-            var rule = self.rule(family)
-            rule.mask = self.mark
-            rule.isProtected = false
-            let route = Route(destination: family.everything, table: self.table, isLocal: true, interface: Self.loopback)
-            try RoutingRule.replace([rule], with: [])
-            try Self.delete([route.message(RTM_DELROUTE)])
-        }
-    }
-
-    /// Versions before 0.8.0 added their routes without policy routing too. There they land in the main table, so that this machine
-    /// takes a controller's address for its own, at every port.
-    static func removeStrayRoutes() throws(KernelError) {
-        let families: [(AddressFamily, KernelFeature)] = [(.ipv4, .policyRouting), (.ipv6, .ipv6PolicyRouting)]
-        for (family, feature) in families where feature.isMissing {
-            // A kernel without IPv6 cannot list that family's routes either.
-            let strays: [Route]? = try? Route.all(in: Route.mainTable, family) { route in
-                route.isLocal && route.interface == Self.loopback && Owner(rawValue: route.metric) != nil
-            }
-            try Self.delete((strays ?? []).map { $0.message(RTM_DELROUTE) })
-        }
-    }
-
     func remove() throws(KernelError) {
-        try self.removeLegacyRouting()
         for family in self.families {
             try RoutingRule.replace(try RoutingRule.all(family).filter(self.isOwn), with: [])
         }
@@ -143,7 +110,7 @@ package struct PolicyRouting: Sendable {
         rule.isProtected && rule.table == self.table && rule.mark == self.mark && rule.mask == .max
     }
 
-    private func rule(_ family: AddressFamily, _ priorities: RulePriorities = RulePriorities()) -> RoutingRule {
+    private func rule(_ family: AddressFamily, _ priorities: RulePriorities) -> RoutingRule {
         RoutingRule(
             family: family, priority: priorities.interception, action: .lookUp(table: self.table), mark: self.mark, mask: .max)
     }

@@ -20,7 +20,6 @@ package final class RuleEnforcer: Sendable {
 
     /// Throws if this machine lacks a prerequisite. Installs nothing.
     package convenience init(_ settings: InterceptSettings, marker: InterceptMarker, logger: Logger) throws(KernelError) {
-        if marker.exists { try PolicyRouting.removeStrayRoutes() }
         self.init(settings, rules: try KernelRules(settings, hasIPv6: TransparentSocket.hasIPv6), marker: marker, logger: logger)
     }
 

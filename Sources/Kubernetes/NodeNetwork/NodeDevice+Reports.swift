@@ -84,16 +84,15 @@ extension NodeDevice {
         }
     }
 
-    package var rows: [RouteRow] {
+    package var report: DeviceReport {
         let state: State = self.state.withLock { $0 }
-        func unavailable(_ reason: String, isRefused: Bool) -> [RouteRow] {
-            [RouteRow("nodes", via: nil, state: isRefused ? .refused : .offline, reason: reason)]
-        }
-        return switch state.outcome {
+        switch state.outcome {
         case .success(let applied)?:
-            applied.rows + state.drops.rows(applied.state) + state.refused.rows + state.outside.rows(applied.plan)
-        case .failure(let error)?: unavailable("\(error)", isRefused: true)
-        case nil: unavailable(state.absence, isRefused: state.isRefused)
+            let refusals: [NodeRoute] =
+                state.drops.routes(applied.state) + state.refused.routes + state.outside.routes(applied.plan)
+            return .up(applied.plan.assignment.role, applied.routes + refusals)
+        case .failure(let error)?: return .down(reason: "\(error)", isRefused: true)
+        case nil: return .down(reason: state.absence, isRefused: state.isRefused)
         }
     }
 
@@ -122,5 +121,15 @@ extension NodeDevice {
         registry.counter(
             "gotunnel_node_network_refused_total", help: "Packets from workers that the filter has refused.",
             labels: [("protocol", "\(port.transport)"), ("port", port.number == 0 ? "other" : "\(port.number)")])
+    }
+}
+
+extension NodeAssignment {
+    fileprivate var role: NodeNetworkStatus.Role {
+        switch self.kind {
+        case .controller: .controller
+        case .ordinaryNode: .ordinaryNode
+        case .worker: .worker
+        }
     }
 }

@@ -218,7 +218,7 @@ package final class NodeDevice: Sendable {
         }
         self.state.withLock { $0.phase = .released }
         if let descriptor = await self.packets.stopReading() { TUN.detach(descriptor) }
-        // A check may be replacing the table. Cut short, it leaves the stand-in, which releases before 0.7.0 never remove.
+        // A check may be replacing the table. Cut short, it would leave the stand-in in its place.
         await self.checks.run {}
     }
 

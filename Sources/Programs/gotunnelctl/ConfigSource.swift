@@ -41,7 +41,8 @@ struct ConfigSource: ParsableArguments {
         do { return try locate(argument) } catch let error as SettingsError where argument == nil {
             let admin = AdminClient(socket: Connection.defaultSocket(preferring: .server), timeout: .seconds(2))
             // Without a daemon that answers, the first error stands.
-            guard let status = try? await admin.status(), let path = status.config, configEnvironment.files.exists(path) else {
+            guard let status = try? await admin.status(), case let path = status.config, configEnvironment.files.exists(path)
+            else {
                 throw error
             }
             // Only root and the daemon's user may follow that link.

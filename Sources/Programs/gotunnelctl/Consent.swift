@@ -28,16 +28,15 @@ struct Consent: ParsableArguments {
         // Without an answer there is nothing to warn of, and a client that hangs must still be removable.
         guard canAsk, case .client(let status)? = try? await admin.status() else { return }
         let way = WayIn(
-            exposures: status.exposures, streams: (try? await admin.streams()) ?? [], routes: (try? await admin.routes()) ?? [])
+            exposures: status.exposures, streams: (try? await admin.streams()) ?? [], nodeAddress: status.nodeAddress)
         if let warning = way.warning(cutting: cut) { try confirm(despite: warning) }
     }
 
     /// Tries a linked worker's edited file before its client reads it. The links that are up would hide a mistake until they break.
     func confirmConfiguration(_ admin: AdminClient) async throws {
         // The command itself reports a daemon that does not answer.
-        guard canAsk, case .client(let status)? = try? await admin.status(), status.ready, let path = status.config else {
-            return
-        }
+        guard canAsk, case .client(let status)? = try? await admin.status(), status.ready else { return }
+        let path: String = status.config
         let file = ConfigurationCheck(path: path, in: ConfigSource.configEnvironment(of: path))
         guard let obstacle = await Examination.obstacleToLinks(under: file, timeout: .seconds(3)) else { return }
         try confirm(despite: "With \(path) as it is now, this worker reaches no server, and would be cut off (\(obstacle)).")

@@ -25,8 +25,8 @@ struct DashboardCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = connection.client
-        // Fail here, and not in the browser, if the daemon is absent or inaccessible.
-        _ = try await client.list("exposures", ListQuery(limit: 0))
+        // Fail here, and not in the browser, if the daemon is absent, inaccessible or too old.
+        _ = try await client.status()
         let proxy = DashboardProxy { resource, query in
             do {
                 guard let query else { return (try await client.raw("/v1/\(resource)"), nil) }

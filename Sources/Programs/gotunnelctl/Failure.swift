@@ -1,4 +1,5 @@
 import AdminClient
+import AdminModel
 import ArgumentParser
 import ClusterRecords
 import Identity
@@ -34,6 +35,7 @@ struct Failure: Error {
         switch error {
         case let error as Failure: self = error
         case let error as AdminClientError: self.init(error.description, exitCode: error.exitCode)
+        case let error as OutdatedDaemon: self.init(error.description, exitCode: 69)
         case let error as EnrolmentError: self.init(error.description, exitCode: error.exitCode)
         case let error as SetupError: self.init(error.description, exitCode: error.kind.rawValue)
         case let error as SettingsError: self.init(lines: error.description, exitCode: 78)

@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import AdminOutput
 import ArgumentParser
 import Settings
 import Support
@@ -55,14 +56,7 @@ struct Nodes: AsyncParsableCommand {
         if let advice { Console.remark("\n" + advice) }
     }
 
-    private func fetch(_ query: ListQuery) async throws -> AdminClient.Answer {
-        do {
-            return try await connection.client.list("nodes", query)
-        } catch let error as AdminClientError where error.status == 404 {
-            throw Failure(
-                "the running daemon is older than this command; run gotunnelctl upgrade, or see workers and peers", exitCode: 69)
-        }
-    }
+    private func fetch(_ query: ListQuery) async throws -> AdminClient.Answer { try await connection.client.list("nodes", query) }
 }
 
 extension AdminClient {

@@ -139,19 +139,10 @@ struct SettingsCommands: AsyncParsableCommand {
         for line in LineDiff.lines(from: effect.shown.text, to: effect.showing(new.text)) {
             Console.write(verbatim: PrintableText.clean(line, limit: 1_000) + "\n")
         }
-        let losses: [String] = try await Self.losses(under: new, admin)
+        let losses: [String] = try await admin.preview(new).messages
         for loss in losses { Console.warn(loss) }
         guard !isDryRun else { return }
         if !losses.isEmpty, consent.canAsk { try Console.confirm("Apply anyway?") }
         report(try await admin.apply(new))
-    }
-
-    private static func losses(under settings: SettingsDocument, _ admin: AdminClient) async throws -> [String] {
-        do {
-            return try await admin.preview(settings).messages
-        } catch let error as AdminClientError where error.status == 404 {
-            Console.warn("this server is too old to say which workers lose access")
-            return []
-        }
     }
 }

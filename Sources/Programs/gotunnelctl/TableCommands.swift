@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import AdminOutput
 import ArgumentParser
 import Support
 
@@ -87,9 +88,9 @@ struct Peers: TableCommand {
     @OptionGroup var selection: Selection
 
     func fetch() async throws -> AdminClient.Answer {
-        // Released versions answer with an empty list there, on which scripts may rely.
+        // A worker's admin API answers with an empty list, which would look like a controller without peers.
         if !output.json, case .client = try await connection.client.status() {
-            throw Failure(AdminError.needsController.message, exitCode: 0)
+            throw Failure(AdminError.needsController.message, exitCode: 69)
         }
         return try await connection.client.list(Self.resource, selection.query)
     }

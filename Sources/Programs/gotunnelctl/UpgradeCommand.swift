@@ -26,8 +26,9 @@ struct Upgrade: MachineCommand {
 
     func run() async throws {
         let client = self.connection.client
-        try await self.consent.confirmConfiguration(client)
+        // This refuses a daemon that is too old to hand over to this version.
         let before: DaemonStatus = try await client.status()
+        try await self.consent.confirmConfiguration(client)
         let result: ActionResult = try await client.upgrade()
         if !self.output.json { report(result) }
         let after: ProcessStatus = try await client.successor(of: before.process)

@@ -17,18 +17,22 @@ struct VersionCommand: AsyncParsableCommand {
         var client: String?
     }
 
+    /// A part of a status.
+    private struct Running: Decodable {
+        let kind: String
+        let version: String
+    }
+
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
 
     func run() async throws {
         var versions = Versions()
         for socket in Set(Role.allCases.map { connection.client(preferring: $0).socket }) {
-            // Only the daemons that run are listed.
-            switch try? await AdminClient(socket: socket, timeout: .seconds(3)).status() {
-            case .server(let status)?: versions.server = status.version
-            case .client(let status)?: versions.client = status.version
-            case nil: break
-            }
+            // Only the daemons that run are listed. One that is too old for the other commands is listed too.
+            let admin = AdminClient(socket: socket, timeout: .seconds(3))
+            guard let daemon: Running = try? await AdminClient.decode(admin.raw("/v1/status")) else { continue }
+            if daemon.kind == "client" { versions.client = daemon.version } else { versions.server = daemon.version }
         }
         guard !output.json else {
             try Console.write(json: versions)

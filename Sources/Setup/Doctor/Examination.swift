@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import Daemon
 import Identity
 import NIOCore
 import Provisioning
@@ -55,10 +56,11 @@ package struct Examination: Sendable {
         let examination = Examination(
             configuration: configuration, timeout: timeout, scope: NodeScope(isComplete: false) { _, _ in })
         let daemon: DaemonFacts = await examination.daemon(.server, settings.admin)
-        var probe = EgressProbe(settings: settings, environment: configuration.environment, timeout: timeout)
+        var probe = ClusterProbe(settings: settings, environment: configuration.environment, timeout: timeout)
         // A Node may have another name than its daemon.
         probe.isWanted = { $0.name == row.name || ($0.internalIPv4.map { "\($0)" == row.nodeAddress } ?? false) }
-        let cluster: EgressFacts = await probe.facts(isRunning: true)
+        let egress: EgressFacts = EgressProbe.facts(of: settings, userID: Int(configuration.environment.userID), isRunning: true)
+        let cluster: ClusterFacts = await probe.facts(egress, isRunning: true)
         guard let name = cluster.nodes.first(where: probe.isWanted)?.name else { return TracedFindings([]) }
         let needs = FirewallNeeds(settings)
         let findings: [Finding] = await examination.node(daemon, settings.kubernetes?.intercept, needs, settings.stateDirectory)
@@ -102,10 +104,12 @@ package struct Examination: Sendable {
         let known = KnownPeers.addresses(stateDirectory: settings.stateDirectory)
         async let servers = ServerProbe(link: credentials?.link, provider: settings.tlsProvider, timeout: self.timeout)
             .facts(of: ServerTargets.of(server: settings, daemon: daemon, local: local, known: known))
-        async let egress = EgressProbe(
+        let isRunning: Bool = daemon.status != nil
+        let egress: EgressFacts = EgressProbe.facts(of: settings, userID: Int(self.environment.userID), isRunning: isRunning)
+        async let cluster = ClusterProbe(
             settings: settings, environment: self.environment, timeout: self.timeout, triesEveryNode: self.scope.isComplete
         )
-        .facts(isRunning: daemon.status != nil)
+        .facts(egress, isRunning: isRunning)
         let expiries =
             (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
 
@@ -120,7 +124,7 @@ package struct Examination: Sendable {
         }
         findings += diagnosis.findingsWithLeads
         let isUnrouted: Bool = diagnosis.isUnrouted && diagnosis.findings.hasFault
-        findings += await self.cluster(of: daemon, settings, egress: egress, fleet: fleet, isUnrouted: isUnrouted)
+        findings += await self.clusterFindings(of: daemon, settings, egress, cluster, fleet: fleet, isUnrouted: isUnrouted)
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
         let tracer = Tracer(name: settings.name, fleet: fleet, needs: FirewallNeeds(settings), timeout: self.timeout)
         let traced: TracedFindings = await tracer.explain(findings, limit: self.scope.traceLimit)
@@ -134,8 +138,9 @@ package struct Examination: Sendable {
     }
 
     /// - Parameter isUnrouted: a fault says that this controller has no route to any other.
-    private func cluster(
-        of daemon: DaemonFacts, _ settings: ServerSettings, egress: EgressFacts, fleet: Fleet?, isUnrouted: Bool
+    private func clusterFindings(
+        of daemon: DaemonFacts, _ settings: ServerSettings, _ egress: EgressFacts, _ cluster: ClusterFacts, fleet: Fleet?,
+        isUnrouted: Bool
     ) async -> [Finding] {
         var findings: [Finding] = QuorumDiagnosis.findings(daemon, configuredEngine: settings.cluster?.engine ?? .embedded)
         if isUnrouted { findings = [Finding(.quorum, .skipped, "needs a route to the other controllers")] }
@@ -150,13 +155,14 @@ package struct Examination: Sendable {
         var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
         node.fleet = fleet
+        node.egress = egress
         node.mappedPorts = await NeighbourProbe.mappedPorts(of: daemon, bind: "\(settings.exposures.bind)", timeout: self.timeout)
         if isUnrouted { return findings + (await node.findings(lacking: "a route to the other controllers")) }
         if daemon.server?.lacksState ?? false { return findings + (await node.findings(lacking: "the cluster's state")) }
         // Where the server's own kubeconfig fails, kubectl would only wait.
-        async let hazards: [Finding]? = egress.nodes.isEmpty ? nil : self.hazards(.server)?.controllerFindings()
-        async let kubelets: [Finding]? = self.hazards(.server)?.kubeletFindings(egress, limit: self.scope.isComplete ? .max : 3)
-        findings += await node.findings(cluster: egress)
+        async let hazards: [Finding]? = cluster.nodes.isEmpty ? nil : self.hazards(.server)?.controllerFindings()
+        async let kubelets: [Finding]? = self.hazards(.server)?.kubeletFindings(cluster, limit: self.scope.isComplete ? .max : 3)
+        findings += await node.findings(cluster: cluster)
         return findings + (await kubelets ?? []) + (await hazards ?? [])
     }
 
@@ -264,7 +270,7 @@ package struct Examination: Sendable {
             resources: resources)
         return [congestion]
             + (process?.offload.map { [MachineDiagnosis.offload($0)] } ?? [])
-            + (process?.limitingSysctls ?? []).map(MachineDiagnosis.socketBuffer)
+            + (process?.limitingSysctls ?? []).map { Finding(.socketBuffer(sysctl: $0)) }
     }
 
     private func worker(_ settings: ClientKubernetesSettings?, _ daemon: DaemonFacts, callBack: CallBackProbe?) async -> [Finding]

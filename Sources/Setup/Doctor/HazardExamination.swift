@@ -1,4 +1,3 @@
-import AdminClient
 import AdminModel
 import Kubernetes
 import KubernetesSetup
@@ -37,7 +36,7 @@ struct HazardExamination: Sendable {
     }
 
     /// Has the apiserver itself reach kubelets that have answered this machine.
-    func kubeletFindings(_ cluster: EgressFacts, limit: Int) async -> [Finding] {
+    func kubeletFindings(_ cluster: ClusterFacts, limit: Int) async -> [Finding] {
         let answering: [Node] = cluster.nodes.filter { node in
             cluster.kubelets.contains { if case .connected? = $0.outcome { $0.node == node.name } else { false } }
         }
@@ -67,11 +66,11 @@ struct HazardExamination: Sendable {
     }
 
     func workerFindings(_ daemon: DaemonFacts) async -> [Finding] {
-        // The check `daemon` reports a client that does not answer. An ordinary Node's kubelet is none of gotunnel's business.
+        // The check `daemon` reports a client that does not answer, and `nodes` one that is too old. An ordinary Node's kubelet is
+        // none of gotunnel's business.
         guard self.existing.record?.nodeIP == nil, let status = daemon.client,
-            let routes = try? await AdminClient(socket: daemon.socket, timeout: self.timeout).routes()
+            let agent = try? NodeAgent(on: self.existing.machine, status: status)
         else { return [] }
-        let agent = NodeAgent(on: self.existing.machine, status: status, routes: routes)
         let address: Finding? = agent.addressProblem.map {
             Finding(.kubelet, .fault, about: $0.unit, $0.message, remedy: "run gotunnelctl join --node-network")
         }

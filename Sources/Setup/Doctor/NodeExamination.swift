@@ -19,6 +19,8 @@ struct NodeExamination: Sendable {
     let scope: NodeScope
     /// On a controller.
     var mappedPorts: [PlainFirewall.MappedPort] = []
+    /// On a controller.
+    var egress: EgressFacts?
     /// On a controller, if it may ask other machines.
     var fleet: Fleet?
     /// On a worker that a server answers.
@@ -37,7 +39,7 @@ struct NodeExamination: Sendable {
     }
 
     /// - Parameter cluster: nil on a worker.
-    func findings(cluster: EgressFacts? = nil) async -> [Finding] {
+    func findings(cluster: ClusterFacts? = nil) async -> [Finding] {
         var findings: [Finding] = []
         var nodes: [NodeHealth] = []
         let listing: FirewallListing? = await FirewallListing.read()
@@ -46,18 +48,19 @@ struct NodeExamination: Sendable {
                 daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout, scope: self.scope
             )
             .facts()
-            let isUp: Bool = facts.routes.contains { $0.via == .local }
+            let isUp: Bool = facts.address != nil
             if let cluster, isUp {
-                nodes = await NodeHealthProbe(cluster: cluster, routes: facts.routes, scope: self.scope, timeout: self.timeout)
+                nodes = await NodeHealthProbe(cluster: cluster, network: facts, scope: self.scope, timeout: self.timeout)
                     .facts()
                 findings = NodeHealthDiagnosis.rows(nodes, total: cluster.nodes.count)
                 // The row of its Node says the same.
-                let repeated = Set<String>(nodes.compactMap(\.route).filter { $0.state != .ok }.map(\.destination))
-                facts.routes.removeAll { repeated.contains($0.destination) }
+                let unreached: [NodeAddressStatus] = nodes.compactMap(\.route).filter { !$0.isOfOnlineWorker }
+                let repeated = Set<String>(unreached.map(\.address))
+                facts.others.removeAll { repeated.contains($0.address) }
             }
             // The check `workers` names these.
-            let offline: [String] = self.daemon.server?.workers?.offlineNames ?? []
-            facts.routes.removeAll { $0.client.map(offline.contains) ?? false }
+            let offline: [String] = self.daemon.server?.workers.offlineNames ?? []
+            facts.others.removeAll { $0.worker.map(offline.contains) ?? false }
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role) + findings
             findings += EntryDiagnosis.roles(self.daemon.status?.process.interfaces ?? [])
             findings += EntryDiagnosis.forwarding(isOffOn: facts.unforwarded, among: self.daemon.podInterfaces)
@@ -67,9 +70,10 @@ struct NodeExamination: Sendable {
             }
             if isUp { findings += await self.reachFindings(facts, nodes: nodes, cluster: cluster) }
         }
+        if let egress { findings += EgressDiagnosis.findings(egress, daemon: self.daemon) }
         if let cluster {
             let unreached = Set<String>(nodes.filter(NodeHealthDiagnosis.explainsKubelet).map(\.node.name))
-            findings += EgressDiagnosis.findings(cluster, daemon: self.daemon, besides: unreached)
+            findings += ClusterDiagnosis.findings(cluster, daemon: self.daemon, besides: unreached)
         }
         if self.scope.isComplete, self.daemon.role == .client {
             findings.append(Finding(.nodes, .skipped, "only a controller can check the other machines"))
@@ -83,24 +87,26 @@ struct NodeExamination: Sendable {
     }
 
     /// For `doctor NAME`: what this controller can try of one other Node.
-    func findings(aboutNodeIn cluster: EgressFacts, named name: String) async -> [Finding] {
+    func findings(aboutNodeIn cluster: ClusterFacts, named name: String) async -> [Finding] {
         let facts: NodeNetworkFacts = await NodeNetworkProbe(
             daemon: self.daemon, stateDirectory: self.stateDirectory, timeout: self.timeout, scope: self.scope
         ).facts()
-        guard facts.routes.contains(where: { $0.via == .local }) else { return [] }
-        var probe = NodeHealthProbe(cluster: cluster, routes: facts.routes, scope: self.scope, timeout: self.timeout)
+        if let absence = facts.absence { return [Finding(.nodes, .skipped, absence)] }
+        guard facts.address != nil else { return [] }
+        var probe = NodeHealthProbe(cluster: cluster, network: facts, scope: self.scope, timeout: self.timeout)
         probe.only = name
         let nodes: [NodeHealth] = await probe.facts()
         return NodeHealthDiagnosis.rows(nodes, total: nodes.count)
     }
 
     /// The connections that others open: the workers' from a controller, and a controller's from a worker.
-    private func reachFindings(_ facts: NodeNetworkFacts, nodes: [NodeHealth], cluster: EgressFacts?) async -> [Finding] {
-        let probe = ReachProbe(routes: facts.routes, timeout: self.timeout)
+    private func reachFindings(_ facts: NodeNetworkFacts, nodes: [NodeHealth], cluster: ClusterFacts?) async -> [Finding] {
+        let probe = ReachProbe(lanHosts: facts.network.lanHosts, timeout: self.timeout)
         async let own: [Reach] = probe.fromHere()
         guard let cluster else {
-            let address: String? = facts.routes.first { $0.via == .local && !$0.isIPv6 }?.destination
-            guard let callBack, let kubelet = HostPort("\(address ?? ""):\(Node.defaultKubeletPort)") else {
+            guard let callBack, let address = facts.address,
+                let kubelet = HostPort(host: .address(address.ipv4), port: Node.defaultKubeletPort)
+            else {
                 return ReachDiagnosis.findings(await own)
             }
             return ReachDiagnosis.callBack(await callBack.outcome(tag: .random(in: Probe.tags)), to: kubelet)

@@ -64,13 +64,13 @@ package enum WorkerSteps {
         .task("let \(name) lead to a controller in /etc/hosts") {
             let admin = AdminClient(socket: machine.adminSocket(of: .client))
             let deadline: ContinuousClock.Instant = .now + .seconds(60)
-            while .now < deadline, NodeRoutes(try await admin.routes()).apiserver == nil {
+            while .now < deadline, try await admin.nodeNetwork().apiserver == nil {
                 try await Task.sleep(for: .milliseconds(200))
             }
-            let routes = NodeRoutes(try await admin.routes())
-            guard let first = routes.apiserver else { return .skipped("no server has named one") }
+            let network: NodeNetworkStatus = try await admin.nodeNetwork()
+            guard let first = network.apiserver else { return .skipped("no server has named one") }
             // The kubelet tries each address of a name in turn, so it outlasts the loss of a controller.
-            let lines: [String] = ([first] + routes.controllerApiservers).map { "\($0.host) \(name)" }.withoutDuplicates()
+            let lines: [String] = ([first] + network.controllerApiservers).map { "\($0.host) \(name)" }.withoutDuplicates()
             let hosts: String = try machine.text(at: "/etc/hosts") ?? ""
             let isThere: Bool = lines.allSatisfy { hosts.contains($0) }
             var executor = Executor(machine: machine, isDryRun: false, console: nil)
@@ -88,13 +88,12 @@ package enum WorkerSteps {
     package static func proxyWarning(in environment: [String: String], on machine: Machine) async -> String? {
         // The daemon has just passed its trial. If it no longer answers, only this advice is lost.
         guard !machine.isKubernetesNode, let proxy = ProxyEnvironment(environment, place: "this shell"),
-            let rows = try? await AdminClient(socket: machine.adminSocket(of: .client)).routes()
+            let network = try? await AdminClient(socket: machine.adminSocket(of: .client)).nodeNetwork()
         else { return nil }
-        let hosts: [Host] = rows.filter { $0.kind == .intercept }.compactMap { HostPort($0.destination)?.host }
-            .withoutDuplicates()
+        let hosts: [Host] = network.apiserverAddresses.map(\.host).withoutDuplicates()
         let addresses: [CIDR] = hosts.compactMap { if case .address(let address) = $0 { CIDR(address) } else { nil } }
         return proxy.warningForShell(
-            destinations: [NodeRoutes(rows).ownRange].compactMap(\.self) + addresses,
+            destinations: [network.ownRange].compactMap(\.self) + addresses,
             names: hosts.compactMap { if case .name(let name) = $0 { name } else { nil } })
     }
 
@@ -126,11 +125,11 @@ package enum WorkerSteps {
 
     private static func interceptionObstacle(_ machine: Machine) async -> String? {
         do {
-            let admin = AdminClient(socket: machine.adminSocket(of: .client))
-            let routes: [RouteRow] = try await admin.routes().filter { $0.kind == .intercept }
-            guard !routes.contains(where: { $0.state == .ok }) else { return nil }
-            let problems: [String] = if case .client(let status) = try await admin.status() { status.problems ?? [] } else { [] }
-            let own: [String] = problems + routes.compactMap { row in row.reason.map { "\(row.destination): \($0)" } }
+            let status: DaemonStatus = try await AdminClient(socket: machine.adminSocket(of: .client)).status()
+            let apiservers: [ApiserverStatus] = try status.nodeNetwork().apiservers
+            guard !apiservers.contains(where: { $0.problem == nil }) else { return nil }
+            let problems: [String] = if case .client(let client) = status { client.problems ?? [] } else { [] }
+            let own: [String] = problems + apiservers.map { "\($0.addr): \($0.problem ?? "")" }
             return own.isEmpty ? "no server has sent the apiserver's addresses" : PrintableText.list(own, limit: 2)
         } catch {
             return "\(error)"

@@ -54,7 +54,7 @@ extension RestorePlan {
         ] + extra + ending + [
             .task("wait for the workers") {
                 let deadline: ContinuousClock.Instant = .now + Self.workerTimeout
-                while let warning = await controller.status?.workers?.warning {
+                while let warning = await controller.status?.workers.warning {
                     guard .now < deadline else { return .skipped(warning) }
                     try await Task.sleep(for: .milliseconds(500))
                 }

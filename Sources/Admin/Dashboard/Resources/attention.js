@@ -33,11 +33,10 @@ export async function loadFleetProblems(status) {
   const none = { rows: [], total: 0 };
   return {
     offline: kind === "server" ? await getList("workers", { filter: filters.offline, offset: 0, limit }) : none,
-    // gotunnelctl may serve this page for a daemon that is too old to have this list, or that of the paths.
-    broken: kind === "server" ? await getList("nodes", { filter: filters.broken, offset: 0, limit }).catch(() => none) : none,
+    broken: kind === "server" ? await getList("nodes", { filter: filters.broken, offset: 0, limit }) : none,
     reporting: kind === "server" ? await getList("workers", { filter: filters.reporting, offset: 0, limit }) : none,
     unhealthy: await getList("exposures", { filter: filters.unhealthy, offset: 0, limit }),
-    slow: await getPaths(status, { filter: filters.slow, offset: 0, limit: 2 * limit }).catch(() => none),
+    slow: await getPaths(status, { filter: filters.slow, offset: 0, limit: 2 * limit }),
   };
 }
 

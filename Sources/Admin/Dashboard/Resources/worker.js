@@ -46,8 +46,8 @@ export async function workerPage(status, name) {
  */
 async function findingsOf({ name, state, findings: reported = [] }) {
   if (state !== "online") return reported;
-  // gotunnelctl may serve this page for a daemon that is too old to have the list. A controller may have the same name.
-  const { rows } = await getList("nodes", { filter: `name=${name}`, offset: 0, limit: 2 }).catch(() => ({ rows: [] }));
+  // A controller may have the same name.
+  const { rows } = await getList("nodes", { filter: `name=${name}`, offset: 0, limit: 2 });
   const machine = /** @type {import("./api.js").Machine[]} */ (rows).find(({ role }) => role === "worker");
   return machine ? machine.findings : reported;
 }

@@ -21,8 +21,6 @@ package struct DaemonMetrics: Sendable {
         residentMemory = registry.gauge("gotunnel_resident_memory_bytes", help: "Resident set size of the process.")
         registry.gauge("gotunnel_build_info", help: "Always 1; the version is the label.", labels: [("version", Version.current)])
             .set(1)
-        // Nothing counts this, but its name has been released.
-        _ = registry.counter("gotunnel_event_loop_idle_turns_total", help: "Always 0: event loops do not busy-poll.")
     }
 
     package enum WatchdogMargin: String, Sendable { case now, lowest }

@@ -4,24 +4,22 @@ import TunnelWire
 
 /// What either daemon can find wrong with its machine, without probing anything.
 package enum MachineFindings {
-    /// - Parameter routes: this machine's own. One that is offline waits for another machine, which reports that itself.
+    /// - Parameter network: as the device knows it; nil without one.
     package static func current(
-        routes: [RouteRow], budget: MemoryBudget, certificates: CertificateWatch
+        network: NodeNetworkStatus?, budget: MemoryBudget, certificates: CertificateWatch
     ) -> [DaemonReport.Finding] {
-        var findings: [DaemonReport.Finding] = certificates.findings
-        if budget.pressure != .none {
-            findings.append(.init("memory_budget", "is nearly exhausted, so new streams are refused; raise it"))
-        }
-        findings += SocketBuffer.limitingSysctls.map {
-            .init($0, "has limited a link's throughput in the last hour; raise its maximum to 67108864")
-        }
-        // A stranger who knocks must not be able to mark a machine as unhealthy.
-        let own: [RouteRow] = routes.filter { row in
-            let isAboutStrangers: Bool = row.state == .refused && (row.via == .interface || row.via == .outside)
-            return row.state != .offline && !isAboutStrangers
-        }
-        // Last, because a port scan makes any number of them.
-        return findings + own.compactMap { row in row.reason.map { .init(row.destination, $0) } }
+        var risks: [ResourceRisk] = [ResourceRisk.ofMemory(held: budget.held, budget: budget.limit)].compactMap(\.self)
+        risks += SocketBuffer.limitingSysctls.map(ResourceRisk.socketBuffer)
+        // The network's come last, because a port scan makes any number of them.
+        return certificates.findings + risks.map(\.finding) + (network.map(Self.findings) ?? [])
+    }
+
+    static func findings(in network: NodeNetworkStatus) -> [DaemonReport.Finding] {
+        guard network.state != .refused else { return [.init(NodeNetworkStatus.subject, network.reason ?? "")] }
+        // What is not carried waits for another machine, which reports that itself. And a stranger who knocks must not be able to
+        // mark a machine as unhealthy.
+        let causedByOthers: [NodeNetworkProblem.Kind] = [.notCarried, .refusedNeighbours, .refusedStrangers]
+        return network.problems.filter { !causedByOthers.contains($0.kind) }.map { .init($0.subject, $0.message) }
     }
 }
 

@@ -36,8 +36,9 @@ struct RestartWatch<Settings: DaemonSettings>: Sendable {
                 return
             }
             validated = files.valid
+            let diskRisk: ResourceRisk? = space.flatMap { ResourceRisk.of($0, isWritten: !isInMemory) }
             let found: [DaemonReport.Finding?] = [
-                files.risk, await self.unitRisk(), isInMemory ? nil : space?.risk, await self.resolverRisk(),
+                files.risk, await self.unitRisk(), diskRisk?.finding, await self.resolverRisk(),
             ]
             let earlier: [DaemonReport.Finding] = self.daemon.restartRisks.current
             let confirmed: [DaemonReport.Finding] = schedule.confirm(found.compactMap(\.self))
@@ -80,14 +81,5 @@ struct RestartWatch<Settings: DaemonSettings>: Sendable {
             }
         }
         return nil
-    }
-}
-
-extension StateDisk {
-    fileprivate var risk: DaemonReport.Finding? {
-        if self.isReadOnly {
-            return .init(.stateDirectory, "its disk has become read-only, so state cannot be saved; see dmesg there")
-        }
-        return self.isNearlyFull ? .init(.stateDirectory, "its disk is full, so state cannot be saved; free some space") : nil
     }
 }

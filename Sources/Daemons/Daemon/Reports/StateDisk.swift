@@ -16,6 +16,4 @@ package struct StateDisk: Sendable {
         guard statvfs(directory, &disk) == 0, disk.f_blocks > 0 else { return nil }
         self.init(freeBytes: Int(clamping: disk.f_bavail &* disk.f_frsize), isReadOnly: disk.f_flag & UInt(ST_RDONLY) != 0)
     }
-
-    package var isNearlyFull: Bool { self.freeBytes < 1 << 20 }
 }

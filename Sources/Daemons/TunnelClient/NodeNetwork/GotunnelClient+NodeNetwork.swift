@@ -46,12 +46,17 @@ extension GotunnelClient {
         }
     }
 
-    func nodeRows() async throws -> [RouteRow] {
-        guard let rows = self.nodeDevice?.rows else { return [] }
-        let obstacle: String? = try await self.onLoop { $0.links.packets?.obstacle }
-        return rows.map { row in
-            guard row.via == .tunnel, let reason = obstacle else { return row }
-            return RouteRow(destination: row.destination, kind: row.kind, via: row.via, state: .offline, reason: reason)
-        }
+    /// Nil without the node network.
+    func deviceReport() async throws -> DeviceReport? {
+        guard let report = self.nodeDevice?.report else { return nil }
+        return report.obstructed(by: try await self.onLoop { $0.links.packets?.obstacle })
+    }
+
+    func apiservers() async throws -> [ApiserverStatus] { try await self.onLoop { $0.interception?.apiservers ?? [] } }
+
+    func nodeNetworkStatus() async throws -> NodeNetworkStatus {
+        var status: NodeNetworkStatus = try await self.deviceReport()?.status ?? NodeNetworkStatus(.off)
+        status.apiservers = try await self.apiservers()
+        return status
     }
 }

@@ -56,18 +56,15 @@ final class Interception: Sendable {
         }
     }
 
-    var rows: [RouteRow] {
+    var apiservers: [ApiserverStatus] {
         let plan = self.plan.withLock { $0 }
         let problem = self.enforcer?.problem(with: InterceptRules.apiserverTable)
         let lack: InterceptPlan.Verdict? = self.missingFeatures.map { .skipped("the kernel lacks \($0.list)") }
         return (plan.announced ?? []).map { address in
             switch plan.pinned.contains(address) ? .pinned : lack ?? plan.verdict(on: address) {
-            case .skipped(let reason): RouteRow(destination: "\(address)", kind: .intercept, state: .refused, reason: reason)
-            case .pinned: RouteRow(destination: "\(address)", kind: .intercept, via: .tunnel)
-            case .intercepted:
-                RouteRow(
-                    destination: "\(address)", kind: .intercept, via: .service(ServiceSettings.apiserverName),
-                    state: problem == nil ? .ok : .offline, reason: problem)
+            case .skipped(let reason): ApiserverStatus(addr: "\(address)", way: .skipped, problem: reason)
+            case .pinned: ApiserverStatus(addr: "\(address)", way: .tunnel)
+            case .intercepted: ApiserverStatus(addr: "\(address)", way: .intercepted, problem: problem)
             }
         }
     }
@@ -105,5 +102,17 @@ final class Interception: Sendable {
         guard let enforcer, enforcer.set(enforcer.builder.apiserver(at: targets)) else { return }
         let list = targets.map(\.description).joined(separator: " ")
         self.logger.notice("intercepting the apiserver's addresses", metadata: ["addresses": "\(list)"])
+    }
+}
+
+extension ApiserverStatus {
+    var row: RouteRow {
+        let (via, state): (RouteRow.Via?, RouteRow.State) =
+            switch self.way {
+            case .skipped: (nil, .refused)
+            case .tunnel: (.tunnel, .ok)
+            case .intercepted: (.service(ServiceSettings.apiserverName), self.problem == nil ? .ok : .offline)
+            }
+        return RouteRow(destination: self.addr, kind: .intercept, via: via, state: state, reason: self.problem)
     }
 }

@@ -62,6 +62,7 @@ struct ServerAdmin: AdminSource {
         status.acceptsTwoVoters = settings.acceptsTwoVoters ? true : nil
         status.config = URL(filePath: self.server.reloader.path).absoluteURL.path
         status.removed = view.suspension == .removed ? true : nil
+        status.nodeNetwork = self.server.nodeNetwork.status
         return status
     }
 
@@ -135,12 +136,19 @@ struct ServerAdmin: AdminSource {
         rows += self.shared.podInterception?.rows ?? []
         rows += self.shared.routing.pods?.refusedRows ?? []
         let offline: Set<String> = await self.server.fleet.offlineWorkers()
-        rows += self.server.nodeNetwork.rows(offline: offline)
         // A session that waits for its worker's return keeps its routes, but they carry nothing.
         for index in rows.indices where rows[index].state == .ok {
             if let worker = rows[index].client, offline.contains(worker) { rows[index].markOffline(worker) }
         }
-        return rows + (try await self.pathRoutes(offline: offline))
+        return rows + self.server.nodeNetwork.rows(offline: offline) + (try await self.pathRoutes(offline: offline))
+    }
+
+    func nodeNetworkOverview() async throws -> NodeNetworkOverview {
+        let offline: Set<String> = await self.server.fleet.offlineWorkers()
+        let addresses: [NodeAddressStatus] = self.server.nodeNetwork.addresses(offline: offline)
+        let needingEgress: [String] = EgressNeed.all(
+            in: self.shared.routing, direct: self.shared.rules.current.direct, addresses: addresses, offline: offline)
+        return NodeNetworkOverview(addresses: addresses, needingEgress: needingEgress)
     }
 
     func paths() async throws -> [PathRow] { await self.server.fleet.paths() }

@@ -28,7 +28,8 @@ struct ServerReporter: Sendable {
         let elections: String? = ServerStatus.warning(aboutElections: self.directory.recentElections)
         let leadership: [DaemonReport.Finding] = elections.map { [DaemonReport.Finding(ReportedFinding.leadership, $0)] } ?? []
         return self.restartRisks.current + self.clusterRisks.current + leadership
-            + MachineFindings.current(routes: self.nodeDevice?.rows ?? [], budget: self.budget, certificates: self.certificates)
+            + MachineFindings.current(
+                network: self.nodeDevice?.report.status, budget: self.budget, certificates: self.certificates)
     }
 
     func voters() async -> QuorumWatch.Voters? {

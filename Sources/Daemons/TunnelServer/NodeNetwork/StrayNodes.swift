@@ -49,7 +49,7 @@ struct StrayNodes {
         return guarded
     }
 
-    var rows: [RouteRow] {
+    var addresses: [NodeAddressStatus] {
         self.nodes.sorted { $0.name < $1.name }.compactMap { node in
             guard let address = node.internalIPv4 else { return nil }
             let workers: [String] = self.claims(to: address).keys.sorted()
@@ -60,7 +60,7 @@ struct StrayNodes {
                 "the Node \(node.name) has the LAN address of \(worker). If it is that "
                 + "machine, its kubelet has lost its node address, as after installing k3s again: run gotunnelctl join there"
                 + "; if the Node then has another name, run kubectl delete node \(node.name)"
-            return RouteRow(destination: "\(address)", kind: .nodeNetwork, reason: reason)
+            return NodeAddressStatus("\(address)").with(.strayNode, reason)
         }
     }
 

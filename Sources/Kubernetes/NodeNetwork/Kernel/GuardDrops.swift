@@ -29,24 +29,27 @@ struct GuardDrops: Sendable {
     }
 
     /// The most frequent come first.
-    func rows(_ state: KernelState) -> [RouteRow] {
+    func routes(_ state: KernelState) -> [NodeRoute] {
         guard !self.recent.counts.isEmpty else { return [] }
         let entries: [TunnelList.Entry] = [state.ipv4, state.ipv6].flatMap { $0?.list.entries ?? [] }
         let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
-        var counts: [Row: Int] = [:]
+        var counts: [Group: Int] = [:]
         for (key, count) in self.recent.counts {
             let cause: String = Self.cause(of: key, isListed: listed.contains(key.destination), state.input)
-            counts[Row(destination: key.destination.description, cause: cause), default: 0] += count
+            counts[Group(destination: key.destination, cause: cause), default: 0] += count
         }
-        return counts.sorted { ($1.value, $0.key.destination) < ($0.value, $1.key.destination) }.map { row, count in
+        let sorted: [(key: Group, value: Int)] = counts.sorted {
+            ($1.value, $0.key.destination.description) < ($0.value, $1.key.destination.description)
+        }
+        return sorted.map { group, count in
             let packets: String = count == 1 ? "1 packet" : "\(count) packets"
-            let reason: String = "dropped \(packets) that would have left unencrypted: \(row.cause)"
-            return RouteRow(row.destination, via: .guard, state: .refused, reason: reason)
+            let reason: String = "dropped \(packets) that would have left unencrypted: \(group.cause)"
+            return NodeRoute(.guarded(group.destination), .guarded, reason)
         }
     }
 
-    private struct Row: Hashable {
-        let destination: String
+    private struct Group: Hashable {
+        let destination: IPAddress
         let cause: String
     }
 

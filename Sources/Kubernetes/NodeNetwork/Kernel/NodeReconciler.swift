@@ -37,11 +37,12 @@ struct NodeReconciler: Sendable {
         var ipv6: KernelState.Family? { self.ipv6Problem == nil ? self.state.ipv6 : nil }
         var plan: NodePlan { self.state.ipv4.plan }
 
-        var rows: [RouteRow] {
-            let failure: [RouteRow]? = self.ipv6Problem.map {
-                [RouteRow(IPv6Address.workers, via: nil, state: .refused, reason: "only IPv4 is carried here, because \($0)")]
+        var routes: [NodeRoute] {
+            let failure: [NodeRoute]? = self.ipv6Problem.map {
+                [NodeRoute(.excludedRange(IPv6Address.workers), .outOfReach, "only IPv4 is carried here, because \($0)")]
             }
-            return self.state.ipv4.rows(misrouted: self.misrouted) + (failure ?? self.ipv6?.rows(misrouted: self.misrouted) ?? [])
+            let ipv6: [NodeRoute] = failure ?? self.ipv6?.reportedRoutes(misrouted: self.misrouted) ?? []
+            return self.state.ipv4.reportedRoutes(misrouted: self.misrouted) + ipv6
         }
     }
 

@@ -19,27 +19,31 @@ struct OutsideRefusals: Sendable {
 
     var recent = RecentCounts<Key>()
 
-    /// An interface that has been admitted since has no row any more.
-    func rows(_ plan: NodePlan) -> [RouteRow] {
+    /// An interface that has been admitted since has none any more.
+    func routes(_ plan: NodePlan) -> [NodeRoute] {
         let groups: [Group: [(key: Key, value: Int)]] = Dictionary(grouping: self.recent.counts) { key, _ in
             Group(interface: key.interface.flatMap { plan.facts.interfaceNames[$0] }, kind: key.kind)
         }
-        let rows: [RouteRow] = groups.compactMap { group, counts in
+        let routes: [NodeRoute] = groups.compactMap { group, counts in
             let entry: InterfaceRoles.Entry? = plan.roles.entries.first { $0.name == group.interface }
             guard entry?.role ?? .outside == .outside,
                 let busiest = counts.max(by: { ($0.value, "\($1.key.source)") < ($1.value, "\($0.key.source)") })
             else { return nil }
             let senders: String = "\(busiest.key.source)" + (counts.count > 1 ? " and others" : "")
-            return Self.row(group.kind, of: counts.map(\.value).reduce(0, +), from: senders, on: entry)
+            return Self.route(group.kind, of: counts.map(\.value).reduce(0, +), from: senders, on: entry)
         }
-        return rows.sorted { ($0.destination, $0.reason ?? "") < ($1.destination, $1.reason ?? "") }
+        return routes.sorted { Self.rank(of: $0) < Self.rank(of: $1) }
+    }
+
+    private static func rank(of route: NodeRoute) -> (String, String) {
+        (route.problem?.subject ?? "", route.problem?.message ?? "")
     }
 
     /// Only some interfaces may have the wrong role. On the others, refusing strangers is the daily work, and
     /// advice to admit them would be dangerous.
-    private static func row(
+    private static func route(
         _ kind: NodeRules.Refused, of count: Int, from senders: String, on entry: InterfaceRoles.Entry?
-    ) -> RouteRow {
+    ) -> NodeRoute {
         let packets: String = count == 1 ? "1 packet" : "\(count) packets"
         let event: String =
             switch kind {
@@ -51,12 +55,12 @@ struct OutsideRefusals: Sendable {
         guard kind != .overlay, let role = entry?.likelyRole else {
             let advice =
                 "nothing needs to be done, unless you trust every machine there: interfaces: {lan: [\(name)]} admits them all"
-            return RouteRow("from \(entry?.name ?? "outside")", via: .outside, state: .refused, reason: "\(event); \(advice)")
+            return NodeRoute(.other("from \(entry?.name ?? "outside")", via: .outside), .refusedStrangers, "\(event); \(advice)")
         }
         let otherwise: String =
             kind == .bypassed ? "listing it as outside ends this warning, but encrypts nothing" : "if not, list it as outside"
         let advice: String =
-            "if every machine there may use the cluster, \(RouteRow.advice(toList: name, as: role)); \(otherwise)"
-        return RouteRow("from \(name)", via: .interface, state: .refused, reason: "\(event); \(advice)")
+            "if every machine there may use the cluster, \(NodeRoute.advice(toList: name, as: role)); \(otherwise)"
+        return NodeRoute(.other("from \(name)", via: .interface), .refusedNeighbours, "\(event); \(advice)")
     }
 }

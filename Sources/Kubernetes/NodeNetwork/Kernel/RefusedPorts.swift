@@ -27,11 +27,11 @@ struct RefusedPorts: Sendable {
     }
 
     /// The most frequent first.
-    var rows: [RouteRow] {
+    var routes: [NodeRoute] {
         self.recent.sorted { ($1.value, $0.key.number) < ($0.value, $1.key.number) }.map { port, count in
-            RouteRow(
-                destination: "\(port)", kind: .nodeNetwork, via: .filter, state: .refused,
-                reason: "refused \(count) \(count == 1 ? "packet" : "packets") from workers; to admit the port, run gotunnelctl "
+            NodeRoute(
+                .other("\(port)", via: .filter), .refusedPort,
+                "refused \(count) \(count == 1 ? "packet" : "packets") from workers; to admit the port, run gotunnelctl "
                     + "settings edit on a controller and add it to kubernetes: {allow_ports: [\(port.number)]}")
         }
     }

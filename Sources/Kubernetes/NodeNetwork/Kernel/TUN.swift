@@ -49,8 +49,6 @@ package enum TUN {
 
     /// Ends the carrier. The file descriptor keeps its number, so that a late write goes to no other file.
     static func detach(_ descriptor: CInt) {
-        // The device keeps the length of its header, and version 0.3.0 does not set that.
-        Self.use(.basic, on: descriptor)
         let null: CInt = Glibc.open("/dev/null", O_WRONLY | O_CLOEXEC)
         guard null >= 0 else { return }
         if dup2(null, descriptor) >= 0 { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
@@ -62,7 +60,6 @@ package enum TUN {
     }
 
     /// False if the kernel lacks its offloads. Nothing may be reading the device.
-    @discardableResult
     private static func use(_ header: DeviceHeader, on descriptor: CInt) -> Bool {
         tun_set_header_length(descriptor, CInt(DeviceHeader.tunnel.length)) == 0
             && tun_set_offloads(descriptor, Self.basicOffloads | (header == .tunnel ? Self.overlayOffloads : 0)) == 0

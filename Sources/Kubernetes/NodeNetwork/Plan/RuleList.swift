@@ -131,16 +131,7 @@ struct RuleList {
             particular += nodes.flatMap { self.rules(lookUp, for: traffic, to: $0) }
         }
         common += self.datagramReplies(lookUp)
-        return common.map(Self.safeForRollback) + Array(particular.prefix(Self.particularRuleLimit))
-    }
-
-    /// Version 0.3.0 reads neither a rule's protocol nor its source ports. It would take `from 0.0.0.0 ipproto ipip lookup 17001`
-    /// for its own rule for all traffic, and never add that. `from 0.0.0.0/31` matches the same lookups.
-    private static func safeForRollback(_ rule: RoutingRule) -> RoutingRule {
-        guard rule.source == CIDR(.any), rule.destinationPorts == nil else { return rule }
-        var distinct: RoutingRule = rule
-        distinct.source = CIDR(around: .any, length: 31)
-        return distinct
+        return common + Array(particular.prefix(Self.particularRuleLimit))
     }
 
     /// A masqueraded TCP connection would break when conntrack forgets it. UDP is left to the mark, because a reply has no source yet

@@ -19,9 +19,7 @@ final class ClientChange {
     private static let timeout = Duration.seconds(5)
 
     init(_ admin: AdminClient) async throws {
-        guard let path = try await Self.status(admin).config else {
-            throw Failure("this client is too old for the command; run gotunnelctl upgrade", exitCode: 69)
-        }
+        let path: String = try await Self.status(admin).config
         let directory = URL(filePath: path).deletingLastPathComponent().path
         guard access(directory, W_OK) == 0, case let lock = open(directory, O_RDONLY | O_CLOEXEC), lock >= 0 else {
             let code = errno

@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import AdminOutput
 import ArgumentParser
 import Provisioning
 import Support

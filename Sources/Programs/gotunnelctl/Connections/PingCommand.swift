@@ -1,6 +1,7 @@
 import Addresses
 import AdminClient
 import AdminModel
+import AdminOutput
 import ArgumentParser
 import Doctor
 import Support
@@ -50,7 +51,7 @@ struct Ping: AsyncParsableCommand {
                 interruption = error
             }
         }
-        // A daemon before version 0.5.0 measures nothing.
+        // The probes that were answered are worth showing, even if the daemon has since stopped.
         let measured: [PathRow]? = try? await admin.paths().withDoubts()
         let isAnswered: Bool = all.contains { $0.reason == nil }
         if output.json {

@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import AdminOutput
 import ArgumentParser
 import Provisioning
 
@@ -29,7 +30,7 @@ struct ServiceCommands: AsyncParsableCommand {
                 }
                 show(Tables.services(status.services), empty: "no services")
             case .client(let status):
-                let names: [String] = status.services ?? []
+                let names: [String] = status.services
                 guard !output.json else {
                     try Console.write(json: names.map(Offered.init))
                     return

@@ -1,5 +1,6 @@
 import AdminClient
 import AdminModel
+import AdminOutput
 import Daemon
 import Provisioning
 import Settings

@@ -43,6 +43,7 @@ enum DaemonDiagnosis {
                 ?? "run gotunnel-\(facts.role.rawValue) --config \(facts.config)"
             return Finding(.daemon, .fault, "not running: nothing listens on \(facts.socket)", remedy: remedy)
         case .forbidden(let reason): return Finding(.daemon, .skipped, reason)
+        case .outdated(let refusal): return Finding(.daemon, .fault, refusal)
         case .unresponsive(let reason):
             return Finding(.daemon, .fault, reason, remedy: "see its log and whether it is short of CPU; restart it if it hangs")
         case .running where isCutOff && facts.lacksLink:
@@ -142,7 +143,7 @@ enum DaemonDiagnosis {
                 .services, .fault, about: "forward \(forward.listen) to \(forward.service)", forward.reason ?? "unhealthy",
                 remedy: forward.cause == .cannotListen
                     ? "free the address, which the client keeps trying, or change it in client.forwards"
-                    : status.services?.contains(forward.service) == false
+                    : !status.services.contains(forward.service)
                         ? "on a controller, run gotunnelctl service add \(forward.service) TARGET, or allow it under clients"
                         : "run gotunnelctl doctor on a controller")
         }
@@ -163,7 +164,7 @@ enum DaemonDiagnosis {
         switch exposure.cause {
         case .portTaken?: return "set its remote_port to another port, or to 0 for a free one, and reload"
         case .awaitsPort?: return "run gotunnelctl doctor on a controller"
-        case nil: return exposure.refusedBy == [] ? "start \(exposure.target), or correct the exposure's target" : nil
+        case nil: return exposure.refusedBy.isEmpty ? "start \(exposure.target), or correct the exposure's target" : nil
         }
     }
 }

@@ -5,7 +5,7 @@ enum FleetDiagnosis {
     /// - Parameter unhealthy: the first of the cluster's unhealthy exposures; nil if the server has not listed them.
     static func findings(_ daemon: DaemonFacts, unhealthy: Page<ExposureRow>?) -> [Finding] {
         guard let status = daemon.server else { return [Finding(.workers, .skipped, daemon.absence)] }
-        guard let workers = status.workers else { return [Finding(.workers, .skipped, "the server is too old to list them")] }
+        let workers: WorkerTotals = status.workers
         let unreached = status.unreachedPeers
         let doubt =
             unreached.isEmpty ? "" : "they may be linked to \(unreached.joined(separator: ", ")), out of reach; otherwise "

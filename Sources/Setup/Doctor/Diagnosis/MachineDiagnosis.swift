@@ -61,7 +61,8 @@ enum MachineDiagnosis {
         guard let process = daemon.status?.process else {
             return findings.compactMap(\.self) + [Finding(.limits, .skipped, daemon.absence)]
         }
-        findings += [Self.descriptors(process, limit: resources.descriptorLimit), Self.memory(process)]
+        let memory: ResourceRisk? = ResourceRisk.ofMemory(held: process.memoryBytes, budget: process.memoryBudgetBytes)
+        findings += [Self.descriptors(process, limit: resources.descriptorLimit), memory.map { Finding($0) }]
         if let clients = daemon.server?.clients, let clientLimit {
             findings.append(Self.usage(.init(used: clients, limit: clientLimit), of: "client sessions", "raise limits.clients"))
         }
@@ -85,28 +86,14 @@ enum MachineDiagnosis {
         return Finding(.limits, .warning, "only \(limit) file descriptors are allowed, one per connection", remedy: remedy)
     }
 
-    private static func memory(_ process: ProcessStatus) -> Finding? {
-        guard Double(process.memoryBytes) >= 0.8 * Double(process.memoryBudgetBytes) else { return nil }
-        return Finding(
-            .limits, .fault, "\(Self.buffers(process)) are in use, so new streams are refused",
-            remedy: "look for stalled readers with gotunnelctl streams, or raise limits.memory_budget")
-    }
-
     private static func buffers(_ process: ProcessStatus) -> String {
         "\(HumanText.bytes(process.memoryBytes)) of \(HumanText.bytes(process.memoryBudgetBytes)) for buffers"
     }
 
     private static func disk(_ disk: StateDisk, of daemon: DaemonFacts, directory: String) -> Finding? {
-        if disk.isReadOnly {
-            // A client that starts on a read-only file system keeps its state in memory.
-            let needsDisk: Bool = daemon.role == .server || daemon.client.map { !($0.stateInMemory ?? false) } ?? false
-            let remedy = "see dmesg for errors of the disk, and mount it writable again"
-            return needsDisk ? Finding(.limits, .fault, about: directory, "the disk is read-only", remedy: remedy) : nil
-        }
-        guard disk.isNearlyFull else { return nil }
-        return Finding(
-            .limits, disk.freeBytes == 0 ? .fault : .warning, about: directory,
-            "the disk has \(HumanText.bytes(disk.freeBytes)) left", remedy: "free some space, or state cannot be saved")
+        // A client that is not running would keep its state in memory, if it started on a read-only file system.
+        let isWritten: Bool = daemon.role == .server || daemon.client.map { !($0.stateInMemory ?? false) } ?? false
+        return ResourceRisk.of(disk, isWritten: isWritten).map { Finding($0, about: directory) }
     }
 
     /// - Parameter isComplete: false if the credentials could not be read.
@@ -132,10 +119,8 @@ enum MachineDiagnosis {
     private static func day(_ date: Timestamp) -> Substring { date.description.prefix { $0 != "T" } }
 }
 
-extension MachineDiagnosis {
-    static func socketBuffer(limitedBy sysctl: String) -> Finding {
-        Finding(
-            .limits, .warning, "\(sysctl) has limited a link's throughput in the last hour",
-            remedy: "run sysctl -w \(sysctl)='4096 131072 67108864', add that to /etc/sysctl.d, and run gotunnelctl upgrade")
+extension Finding {
+    init(_ risk: ResourceRisk, about subject: String? = nil) {
+        self.init(.limits, risk.isFault ? .fault : .warning, about: subject, risk.message, remedy: risk.remedy)
     }
 }

@@ -4,13 +4,6 @@ import Kubernetes
 
 /// One row for each Node, with the lowest layer that fails as its cause.
 enum NodeHealthDiagnosis {
-    private struct Problem {
-        var status: Finding.Status = .fault
-        var message: String
-        var remedy: String?
-        var lead: Lead?
-    }
-
     /// - Parameter total: how many Nodes the cluster has.
     static func rows(_ nodes: [NodeHealth], total: Int) -> [Finding] {
         let rows = nodes.map(Self.row)
@@ -45,7 +38,7 @@ enum NodeHealthDiagnosis {
 
     private static func row(_ health: NodeHealth) -> Finding {
         let subject: String = Self.subject(ofNode: health.node.name)
-        let problems =
+        let problems: [Finding] =
             Self.pathProblem(of: health).map { [$0] }
             ?? [Self.kubeletProblem(of: health), Self.podProblem(of: health), Self.ipv6Problem(of: health)].compactMap(\.self)
         guard let worst = problems.first(where: { $0.status == .fault }) ?? problems.first else {
@@ -58,6 +51,11 @@ enum NodeHealthDiagnosis {
         )
         finding.machine = health.node.name
         return finding.with(worst.lead)
+    }
+
+    /// One part of a Node's row.
+    private static func problem(status: Finding.Status = .fault, message: String, remedy: String?, lead: Lead? = nil) -> Finding {
+        Finding(.nodes, status, message, remedy: remedy).with(lead)
     }
 
     private static func doubt(about health: NodeHealth) -> Lead? {
@@ -109,20 +107,20 @@ enum NodeHealthDiagnosis {
             : "it is reached without the tunnel: see whether it is up, and this machine's route to it; behind NAT, it must join as a worker"
     }
 
-    private static func pathProblem(of health: NodeHealth) -> Problem? {
+    private static func pathProblem(of health: NodeHealth) -> Finding? {
         guard let address = health.node.internalIPv4 else {
-            return Problem(message: "it has no IPv4 InternalIP", remedy: "start its kubelet with --node-ip")
+            return Self.problem(message: "it has no IPv4 InternalIP", remedy: "start its kubelet with --node-ip")
         }
-        if let route = health.route, let reason = route.reason {
+        if let route = health.route, let reason = route.problem?.message {
             // Without a worker, the reason has the remedy.
-            return Problem(message: reason, remedy: route.client == nil ? nil : Self.examine(health))
+            return Self.problem(message: reason, remedy: route.worker == nil ? nil : Self.examine(health))
         }
         switch health.echo {
         case .failed(let reason) where !health.hasKubelet && health.reachedPod == nil:
-            return Problem(
+            return Self.problem(
                 message: "\(address) does not answer: \(reason)", remedy: Self.examine(health), lead: Self.kubeletLead(health))
         case .onlySmall(let size):
-            return Problem(
+            return Self.problem(
                 message: "\(address) answers small packets, but not one of \(size) bytes",
                 remedy: "compare the MTUs of both machines and of the path between them",
                 lead: Self.echoLead(to: address, size: size, health))
@@ -130,15 +128,15 @@ enum NodeHealthDiagnosis {
         }
     }
 
-    private static func ipv6Problem(of health: NodeHealth) -> Problem? {
+    private static func ipv6Problem(of health: NodeHealth) -> Finding? {
         let ipv6: NodeHealth.IPv6 = health.ipv6
         let remedy: String = Self.examine(health)
         let reachesNoPod: Bool = ipv6.reachedPod == nil && !ipv6.pods.isEmpty
-        if let reason = ipv6.route?.reason {
-            return Problem(status: reachesNoPod ? .fault : .warning, message: reason, remedy: remedy)
+        if let reason = ipv6.route?.problem?.message {
+            return Self.problem(status: reachesNoPod ? .fault : .warning, message: reason, remedy: remedy)
         }
         if let announced = health.node.flannelIPv6Address, announced != health.node.internalIPv6 {
-            return Problem(
+            return Self.problem(
                 status: reachesNoPod ? .fault : .warning,
                 message:
                     "flannel announces \(announced), which is not its IPv6 InternalIP, so the tunnel does not carry that overlay",
@@ -148,17 +146,17 @@ enum NodeHealthDiagnosis {
         switch ipv6.echo {
         case .failed(let reason) where ipv6.reachedPod == nil:
             // A firewall may drop only ICMP.
-            return Problem(
+            return Self.problem(
                 status: reachesNoPod ? .fault : .warning, message: "\(address) does not answer: \(reason)", remedy: remedy,
                 lead: ipv6.pods.first.flatMap { Self.lead(toPod: $0.target, health) })
         case .onlySmall(let size):
-            return Problem(
+            return Self.problem(
                 message: "\(address) answers small packets, but not one of \(size) bytes",
                 remedy: "compare the MTUs of both machines and of the path between them",
                 lead: Self.echoLead(to: health.node.internalIPv6, size: size, health))
         default:
             guard reachesNoPod, health.reachedPod != nil || health.pods.isEmpty, let first = ipv6.pods.first else { return nil }
-            return Problem(
+            return Self.problem(
                 status: ipv6.pods.count == 1 ? .warning : .fault,
                 message: "no pod answers by IPv6 (\(first.target): \(first.failure ?? ""))",
                 remedy: "unless a NetworkPolicy explains it, the CNI's IPv6 overlay is broken: \(remedy)",
@@ -166,7 +164,7 @@ enum NodeHealthDiagnosis {
         }
     }
 
-    private static func kubeletProblem(of health: NodeHealth) -> Problem? {
+    private static func kubeletProblem(of health: NodeHealth) -> Finding? {
         let reason: String
         switch health.kubelet {
         case nil, .connected?: return nil
@@ -178,7 +176,7 @@ enum NodeHealthDiagnosis {
             health.route == nil ? "see whether it runs there, and listens at the InternalIP" : Self.examine(health)
         var lead: Lead? = Self.kubeletLead(health)
         lead?.remedyIfNothingListens = "start the kubelet there, or the agent of k3s or RKE2"
-        return Problem(message: "its kubelet does not answer (\(reason))", remedy: remedy, lead: lead)
+        return Self.problem(message: "its kubelet does not answer (\(reason))", remedy: remedy, lead: lead)
     }
 
     private static func flannelRemedy(_ health: NodeHealth) -> String {
@@ -188,10 +186,10 @@ enum NodeHealthDiagnosis {
             : "run gotunnelctl join --node-network there, and start k3s without a --flannel-iface of its own"
     }
 
-    private static func podProblem(of health: NodeHealth) -> Problem? {
+    private static func podProblem(of health: NodeHealth) -> Finding? {
         if let announced = health.node.flannelAddress, let address = health.node.internalIPv4, announced != address {
             // The annotation outlasts flannel.
-            return Problem(
+            return Self.problem(
                 status: health.reachedPod == nil && !health.pods.isEmpty ? .fault : .warning,
                 message:
                     "flannel announces \(announced) instead of the InternalIP \(address), so Nodes that reach it without the "
@@ -203,7 +201,8 @@ enum NodeHealthDiagnosis {
         let remedy = "unless a NetworkPolicy explains it, the CNI's overlay is broken: \(Self.examine(health))"
         let lead: Lead? = Self.lead(toPod: first.target, health)
         return health.pods.count == 1
-            ? Problem(status: .warning, message: "its only known pod does not answer (\(example))", remedy: remedy, lead: lead)
-            : Problem(message: "none of \(health.pods.count) pods answers (\(example))", remedy: remedy, lead: lead)
+            ? Self.problem(
+                status: .warning, message: "its only known pod does not answer (\(example))", remedy: remedy, lead: lead)
+            : Self.problem(message: "none of \(health.pods.count) pods answers (\(example))", remedy: remedy, lead: lead)
     }
 }

@@ -10,22 +10,21 @@ enum NodeNetworkDiagnosis {
 
     static func findings(_ facts: NodeNetworkFacts, role: Role) -> [Finding] {
         guard let address = facts.address else { return [Self.outage(facts)] + Self.routers(facts) }
-        if let row = facts.routes.first(where: { $0.via == .tunnel && $0.state == .offline && !$0.isIPv6 }) {
-            return [Finding(.nodes, .fault, about: Self.device, "\(row.destination): \(row.reason ?? "offline")")]
+        if let interruption = facts.network.interruption {
+            return [Finding(.nodes, .fault, about: Self.device, interruption.text)]
         }
-        let rows = facts.routes.compactMap(Self.problem).limited()
-        let workers = facts.routes.count { $0.client != nil && $0.state == .ok && !$0.isIPv6 }
+        let problems: [Finding] =
+            facts.network.problems.compactMap(Self.finding(of:)) + facts.others.compactMap(Self.finding(about:))
+        let workers: Int = facts.others.count { $0.isOfOnlineWorker && !$0.ipv6 }
         let summary =
             (address.ipv6.map { "has the addresses \(address.ipv4) and \($0)" } ?? "has the address \(address)")
             + (role == .server ? ", and reaches \(counted(workers, "worker"))" : "")
-        return [Finding(.nodes, .ok, about: Self.device, summary)] + rows + Self.path(facts) + Self.kubelet(facts, address)
-            + Self.overlays(facts, role, address) + Self.routers(facts) + Self.gateway(facts)
+        return [Finding(.nodes, .ok, about: Self.device, summary)] + problems.limited() + Self.path(facts)
+            + Self.kubelet(facts, address) + Self.overlays(facts, role, address) + Self.routers(facts) + Self.gateway(facts)
     }
 
     private static func gateway(_ facts: NodeNetworkFacts) -> [Finding] {
-        // The row of a Node names an address alone.
-        let hasLANHosts: Bool = facts.routes.contains { $0.via == .lan && IPAddress($0.destination) == nil }
-        guard hasLANHosts, !facts.isForwarding else { return [] }
+        guard facts.network.role == .controller, !facts.network.lanHosts.isEmpty, !facts.isForwarding else { return [] }
         return [
             Finding(
                 .nodes, .warning, about: "lan_hosts", "this controller forwards nothing, so its workers do not reach those hosts",
@@ -34,7 +33,7 @@ enum NodeNetworkDiagnosis {
     }
 
     private static func outage(_ facts: NodeNetworkFacts) -> Finding {
-        if let row = facts.routes.first { return Finding(.nodes, .fault, about: Self.device, "is down: \(row.reason ?? "")") }
+        if let reason = facts.network.reason { return Finding(.nodes, .fault, about: Self.device, "is down: \(reason)") }
         guard facts.hasTUN else {
             return Finding(
                 .nodes, .fault, "/dev/net/tun is missing",
@@ -44,17 +43,20 @@ enum NodeNetworkDiagnosis {
             ?? Finding(.nodes, .fault, "the daemon runs without node_network", remedy: "restart it")
     }
 
-    /// A worker that is offline is no fault of this machine. One whose Node has another address can never be reached. Without IPv6,
-    /// a Node still works.
-    private static func problem(of row: RouteRow) -> Finding? {
-        guard let reason = row.reason, row.via != .outside else { return nil }
-        guard let worker = row.client else {
-            let isCount: Bool = row.via == .filter || row.via == .guard || row.via == .interface
-            return Finding(.nodes, row.state == .ok || isCount || row.isIPv6 ? .warning : .fault, about: row.destination, reason)
-        }
-        guard row.state == .ok else { return Finding(.nodes, .warning, about: worker, reason) }
+    /// Without IPv6, a Node still works.
+    private static func finding(of problem: NodeNetworkProblem) -> Finding? {
+        guard problem.kind != .refusedStrangers else { return nil }
+        let isFault: Bool = problem.kind == .outOfReach && !problem.ipv6
+        return Finding(.nodes, isFault ? .fault : .warning, about: problem.subject, problem.message)
+    }
+
+    /// A worker that is offline is no fault of this machine. One whose Node has another address can never be reached.
+    private static func finding(about other: NodeAddressStatus) -> Finding? {
+        guard let problem = other.problem else { return nil }
+        guard let worker = other.worker else { return Self.finding(of: problem) }
+        guard problem.kind == .wrongInternalIP else { return Finding(.nodes, .warning, about: worker, problem.message) }
         return Finding(
-            .nodes, row.isIPv6 ? .warning : .fault, about: worker, reason,
+            .nodes, problem.ipv6 ? .warning : .fault, about: worker, problem.message,
             remedy: "run gotunnelctl join --node-network on \(worker)")
     }
 
@@ -123,7 +125,7 @@ enum NodeNetworkDiagnosis {
             let isCarried: Bool = name.hasPrefix("flannel.")
             let consequence: String =
                 isCarried
-                ? "so machines before version 0.7.0 send to it unencrypted" : "so other Nodes may refuse its pods' packets"
+                ? "so Nodes that are not workers send to it unencrypted" : "so other Nodes may refuse its pods' packets"
             return Finding(
                 .nodes, isCarried ? .warning : .fault, about: name,
                 "sends from \(source), not from the Node's InternalIP\(expected.map { " \($0)" } ?? ""), \(consequence)",

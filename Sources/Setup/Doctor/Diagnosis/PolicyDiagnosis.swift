@@ -12,12 +12,6 @@ enum PolicyDiagnosis {
                 .policy, .warning, about: $0.server, $0.description,
                 remedy: "make the files agree and reload, or move these keys to the cluster with gotunnelctl settings edit")
         }
-        let unknown = (status.policyUnknown ?? []).map {
-            Finding(
-                .policy, .warning, about: $0,
-                "it runs a version before 0.3.0, which ignores the cluster settings and does not report its policy",
-                remedy: "upgrade it")
-        }
         let absent = status.expectedPeers.filter { $0.state != .alive }.map(\.name)
         let agreement =
             if status.expectedPeers.isEmpty {
@@ -27,6 +21,6 @@ enum PolicyDiagnosis {
             } else {
                 Finding(.policy, .skipped, "cannot compare with \(absent.joined(separator: ", ")); the linked servers agree")
             }
-        return ([invalid].compactMap(\.self) + differences + unknown).limited().orIfEmpty(agreement)
+        return ([invalid].compactMap(\.self) + differences).limited().orIfEmpty(agreement)
     }
 }

@@ -29,7 +29,8 @@ enum ReportDiagnosis {
     }
 
     static func versions(_ daemon: DaemonFacts) -> [Finding] {
-        guard let status = daemon.server, let workers = status.workerVersions else { return [] }
+        guard let status = daemon.server else { return [] }
+        let workers: [VersionCount] = status.workerVersions
         var servers: [String: [String]] = [Version.exact(status.version, build: status.process.build): [status.name]]
         for peer in status.peers where peer.state == .alive {
             if let version = peer.version { servers[Version.exact(version, build: peer.build), default: []].append(peer.name) }

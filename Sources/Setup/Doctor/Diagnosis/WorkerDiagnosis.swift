@@ -14,12 +14,12 @@ enum WorkerDiagnosis {
         case .off: return [Finding(.interception, .skipped, "intercept_apiserver is false")]
         case .unsupported(let reason): return [Finding(.interception, .fault, reason)]
         case .unknown(let reason): return [Finding(.interception, .skipped, reason)]
-        case .routes(let routes):
-            guard !routes.isEmpty else {
+        case .addresses(let addresses):
+            guard !addresses.isEmpty else {
                 let remedy = "run gotunnelctl doctor on a server, which needs server.kubernetes, and see the client's log"
                 return [Finding(.interception, .fault, "no address of the apiserver is intercepted", remedy: remedy)]
             }
-            let routed: [(RouteRow, TLSOutcome)] = routes.filter { !facts.unrouted.contains($0.0.destination) }
+            let routed: [(ApiserverStatus, TLSOutcome)] = addresses.filter { !facts.unrouted.contains($0.0.addr) }
             guard !routed.isEmpty else {
                 return [
                     Finding(
@@ -30,7 +30,7 @@ enum WorkerDiagnosis {
                 ]
             }
             guard facts.kernelLacks.isEmpty else { return [Self.withoutInterception(routed, lacking: facts.kernelLacks)] }
-            let summary = "the apiserver answers at \(routed.map(\.0.destination).joined(separator: ", "))"
+            let summary = "the apiserver answers at \(routed.map(\.0.addr).joined(separator: ", "))"
             let unrouted: [Finding] = facts.unrouted.sorted().map {
                 Finding(.interception, .skipped, about: $0, "this machine has no route there")
             }
@@ -40,10 +40,10 @@ enum WorkerDiagnosis {
     }
 
     /// Only the controllers' own addresses can answer then, and one is enough.
-    private static func withoutInterception(_ routes: [(RouteRow, TLSOutcome)], lacking modules: [String]) -> Finding {
-        let answering: [String] = routes.compactMap { if case .connected = $0.1 { $0.0.destination } else { nil } }
+    private static func withoutInterception(_ addresses: [(ApiserverStatus, TLSOutcome)], lacking modules: [String]) -> Finding {
+        let answering: [String] = addresses.compactMap { if case .connected = $0.1 { $0.0.addr } else { nil } }
         // A name is the control plane endpoint, which the kubelet dials.
-        if let name = routes.map(\.0.destination).first(where: { HostPort($0)?.address == nil && !answering.contains($0) }) {
+        if let name = addresses.map(\.0.addr).first(where: { HostPort($0)?.address == nil && !answering.contains($0) }) {
             return Finding(
                 .interception, .fault, about: name, "does not answer, and the kernel lacks \(modules.joined(separator: " and "))",
                 remedy:
@@ -57,15 +57,15 @@ enum WorkerDiagnosis {
             remedy: "install what is missing, or accept it with client.kubernetes.intercept_apiserver: false")
     }
 
-    private static func problem(of route: RouteRow, _ outcome: TLSOutcome, mark: String) -> Finding? {
+    private static func problem(of apiserver: ApiserverStatus, _ outcome: TLSOutcome, mark: String) -> Finding? {
         let (message, remedy): (String, String?)
         switch outcome {
-        case _ where route.state != .ok:
+        case _ where apiserver.problem != nil:
             // The apiserver may be reachable without the tunnel.
             let status: Finding.Status = if case .connected = outcome { .warning } else { .fault }
-            return Finding(.interception, status, about: route.destination, "not intercepted: \(route.reason ?? "")")
+            return Finding(.interception, status, about: apiserver.addr, "not intercepted: \(apiserver.problem ?? "")")
         case .connected: return nil
-        case .unreachable(let reason) where route.via == .tunnel:
+        case .unreachable(let reason) where apiserver.way == .tunnel:
             message = "that controller's apiserver does not answer through the node network: \(reason)"
             remedy = "run gotunnelctl doctor there; its apiserver has to run, and its firewall to admit this port from node_cidr"
         case .unreachable(let reason):
@@ -78,10 +78,10 @@ enum WorkerDiagnosis {
             message = "\(error)"
             remedy = nil
         }
-        var lead: Lead? = HostPort(route.destination).flatMap { Lead(to: $0) }
+        var lead: Lead? = HostPort(apiserver.addr).flatMap { Lead(to: $0) }
         lead?.speaksTLS = true
-        if route.via != .tunnel { lead?.interceptionMark = mark }
-        return Finding(.interception, .fault, about: route.destination, message, remedy: remedy).with(lead?.suspecting(message))
+        if apiserver.way != .tunnel { lead?.interceptionMark = mark }
+        return Finding(.interception, .fault, about: apiserver.addr, message, remedy: remedy).with(lead?.suspecting(message))
     }
 
     private static func kubelet(_ facts: WorkerFacts) -> Finding {

@@ -10,6 +10,8 @@ struct DaemonFacts: Sendable {
         /// This user may not use its admin socket.
         case forbidden(String)
         case unresponsive(String)
+        /// This version cannot work with it. The text names the step.
+        case outdated(String)
     }
 
     var role: Role

@@ -1,6 +1,5 @@
 import Addresses
 import AdminModel
-import Kubernetes
 import Settings
 import TunnelWire
 
@@ -31,7 +30,7 @@ struct ApiserverFacts: Sendable, Equatable {
     var dialsByName: Bool
 }
 
-/// The path from a controller's apiserver to the kubelets.
+/// The way by which a controller's apiserver is meant to reach the kubelets.
 struct EgressFacts: Sendable {
     /// Why this user cannot connect to the socket.
     enum Obstacle: Sendable {
@@ -39,37 +38,13 @@ struct EgressFacts: Sendable {
         case forbidden
     }
 
-    /// The result of reading the cluster with the server's kubeconfig.
-    enum Cluster: Sendable {
-        case nodes([Node])
-        case failed(APIError)
-        case kubeconfigUnusable
-    }
-
-    struct Kubelet: Sendable {
-        var node: String
-        var target: String
-        /// Nil if time ran out before its turn.
-        var outcome: TLSOutcome?
-    }
-
     var listeners: EgressSettings.Listeners?
     var obstacle: Obstacle?
     /// Nil if none is visible to this user.
     var apiserver: ApiserverFacts?
-    /// Nil without `server.kubernetes`.
-    var cluster: Cluster?
-    var kubelets: [Kubelet] = []
-    /// By Node, ready TCP endpoints of a few of its pods.
-    var pods: [String: [HostPort]] = [:]
-    var hasNodeNetwork = false
-    /// Every address at which a Node may dial an apiserver.
-    var apiservers: [HostPort] = []
-
-    var nodes: [Node] { if case .nodes(let nodes)? = self.cluster { nodes } else { [] } }
-
-    /// One for each Node outside the control plane that has any.
-    var workerPods: [HostPort] { self.nodes.filter { !$0.isControlPlane }.compactMap { self.pods[$0.name]?.first } }
+    /// Whether there is `server.kubernetes`.
+    var hasKubernetes: Bool = true
+    var hasNodeNetwork: Bool = false
 
     /// Whether the apiserver is meant to dial kubelets itself, at their InternalIP.
     var isDirect: Bool { self.hasNodeNetwork && self.listeners == nil }
@@ -81,10 +56,10 @@ struct WorkerFacts: Sendable {
         case off
         /// The kernel or a library is lacking.
         case unsupported(String)
-        /// Why the client's routes are unknown.
+        /// Why the apiserver's addresses are unknown.
         case unknown(String)
-        /// Each route has the outcome of a handshake through its address.
-        case routes([(RouteRow, TLSOutcome)])
+        /// Each address has the outcome of a handshake through it.
+        case addresses([(ApiserverStatus, TLSOutcome)])
     }
 
     var interception: Interception

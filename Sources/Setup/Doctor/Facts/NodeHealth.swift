@@ -15,7 +15,7 @@ struct NodeHealth: Sendable {
 
     /// The same by IPv6.
     struct IPv6: Sendable {
-        var route: RouteRow?
+        var route: NodeAddressStatus?
         /// The echo goes to its IPv6 InternalIP.
         var echo: Echo = .untried
         var pods: [WorkloadFacts.Attempt] = []
@@ -24,8 +24,8 @@ struct NodeHealth: Sendable {
     }
 
     var node: Node
-    /// The server's row for it, if it is or was a worker.
-    var route: RouteRow?
+    /// Its address as the server knows it, if it is or was a worker.
+    var route: NodeAddressStatus?
     var echo: Echo = .untried
     var kubelet: TLSOutcome?
     var pods: [WorkloadFacts.Attempt] = []

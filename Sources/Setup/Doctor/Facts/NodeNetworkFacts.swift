@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import KubernetesSetup
 import Provisioning
 import Settings
 
@@ -10,9 +11,10 @@ struct NodeNetworkFacts: Sendable {
     /// The interfaces whose packets the kernel does not forward.
     var unforwarded: Set<String> = []
     var isForwarding: Bool { !self.unforwarded.contains(NodeNetworkSettings.interface) }
-    /// The daemon's rows of that kind.
-    var routes: [RouteRow] = []
-    /// Why they are unknown; nil if they are known.
+    var network = NodeNetworkStatus(.off)
+    /// On a controller: the other machines' addresses.
+    var others: [NodeAddressStatus] = []
+    /// Why those two are unknown; nil if they are known.
     var absence: String?
     var hasTUN = true
     /// A controller's InternalIP, if this user may read it.
@@ -29,14 +31,9 @@ struct NodeNetworkFacts: Sendable {
     var hiddenRouters: [HiddenRouter] = []
 
     /// Nil while the node network is down.
-    var address: NodeIP? { NodeIP(self.routes.filter { $0.via == .local }.compactMap { IPAddress($0.destination) }) }
+    var address: NodeIP? { self.network.nodeIP }
 
-    /// An ordinary Node's address is outside the workers' ranges.
-    var isOrdinaryNode: Bool {
-        let ranges: [CIDR] = self.routes.compactMap { CIDR($0.destination) }
-        guard let address, !ranges.isEmpty else { return false }
-        return !ranges.contains { $0.contains(address.ipv4) }
-    }
+    var isOrdinaryNode: Bool { self.network.role == .ordinaryNode }
 }
 
 struct HiddenRouter: Sendable {

@@ -28,7 +28,7 @@ struct CallBackProbe: Sendable {
 
     private func answer(tag: UInt32) async -> CallBack? {
         let request = LinkRequest(.callBack, body: ByteBuffer(integer: tag))
-        // A server before 0.7.0 does not take the request, and nor does any from a client that has not joined by invitation.
+        // No server takes the request from a client that has not joined by invitation.
         guard
             let body = try? await self.link.send(
                 request, host: "\(self.server.host)", port: self.server.port, timeout: .seconds(8)

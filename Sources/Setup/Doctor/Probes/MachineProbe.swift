@@ -39,6 +39,8 @@ enum MachineProbe {
             let status = try await AdminClient(socket: socket, timeout: timeout).status()
             let found: Role = if case .server = status { .server } else { .client }
             return found == role ? .running(status) : .unresponsive("\(socket) belongs to a \(found.rawValue)")
+        } catch let error as OutdatedDaemon {
+            return .outdated("\(error)")
         } catch let error as AdminClientError where error.exitCode == 77 {
             return .forbidden("\(error)")
         } catch {

@@ -6,9 +6,8 @@ import TunnelWire
 
 /// Tries each Node's address and pods from a controller.
 struct NodeHealthProbe: Sendable {
-    let cluster: EgressFacts
-    /// The server's rows of the node network.
-    let routes: [RouteRow]
+    let cluster: ClusterFacts
+    let network: NodeNetworkFacts
     let scope: NodeScope
     let timeout: Duration
     /// The name of the one Node to try.
@@ -21,11 +20,12 @@ struct NodeHealthProbe: Sendable {
     /// If there are too many, those whose kubelet does not answer come first, and then the workers. Sorted by name.
     var selection: [NodeHealth] {
         let kubelets = Dictionary(self.cluster.kubelets.map { ($0.node, $0.outcome) }) { $1 }
-        let routes = Dictionary(self.routes.filter { !$0.isIPv6 }.map { ($0.via, $0) }) { $1 }
-        let unowned: [RouteRow] = self.routes.filter { $0.via == nil && $0.state == .refused }
+        let ipv4: [NodeAddressStatus] = self.network.others.filter { !$0.ipv6 }
+        let byWorker: [String?: [NodeAddressStatus]] = Dictionary(grouping: ipv4, by: \.worker)
+        let unowned: [NodeAddressStatus] = ipv4.filter { $0.problem?.kind == .outOfReach }
         let all: [NodeHealth] = self.cluster.nodes.map { node in
-            let route: RouteRow? =
-                routes[.client(node.name)] ?? unowned.first { $0.destination == node.internalIPv4?.description }
+            let route: NodeAddressStatus? =
+                byWorker[node.name]?.first ?? unowned.first { $0.address == node.internalIPv4?.description }
             return NodeHealth(node: node, route: route, kubelet: kubelets[node.name] ?? nil)
         }
         if let only {
@@ -58,7 +58,7 @@ struct NodeHealthProbe: Sendable {
         guard let address = known.node.internalIPv4 else { return known }
         let probe = PathProbe(timeout: self.timeout)
         // Without IPv6 between Nodes, an overlay may still carry that of the pods.
-        let ipv6: IPAddress? = self.routes.contains { $0.via == .local && $0.isIPv6 } ? known.node.internalIPv6 : nil
+        let ipv6: IPAddress? = self.network.address?.ipv6 == nil ? nil : known.node.internalIPv6
         async let echo = probe.echo(address)
         async let ipv6Echo = [ipv6].compactMap(\.self).concurrentMap { await probe.echo($0) }
         let attempts = await (self.cluster.pods[known.node.name] ?? []).concurrentMap { target -> WorkloadFacts.Attempt in
@@ -72,7 +72,7 @@ struct NodeHealthProbe: Sendable {
         health.pods = attempts.filter { $0.target.address?.isIPv6 == false }
         health.ipv6.pods = attempts.filter { $0.target.address?.isIPv6 ?? false }
         let own: [String] = [known.node.internalIPv6, address.node?.uniqueLocal.ip].compactMap { $0?.description }
-        health.ipv6.route = self.routes.first { own.contains($0.destination) }
+        health.ipv6.route = self.network.others.first { own.contains($0.address) }
         health.echo = await echo
         health.ipv6.echo = await ipv6Echo.first ?? .untried
         return health

@@ -17,14 +17,17 @@ struct NodeNetworkProbe {
 
     func facts() async -> NodeNetworkFacts {
         var facts = NodeNetworkFacts(hasTUN: access(TUN.path, F_OK) == 0)
-        guard self.daemon.status != nil else {
+        guard let status = self.daemon.status else {
             facts.absence = self.daemon.absence
             return facts
         }
         do {
-            facts.routes = try await AdminClient(socket: self.daemon.socket, timeout: self.timeout).routes().filter {
-                $0.kind == .nodeNetwork
+            let network: NodeNetworkStatus = try status.nodeNetwork()
+            if self.daemon.role == .server {
+                let admin = AdminClient(socket: self.daemon.socket, timeout: self.timeout)
+                facts.others = try await admin.nodeNetworkOverview().addresses
             }
+            facts.network = network
         } catch {
             facts.absence = "\(error)"
         }
@@ -42,9 +45,8 @@ struct NodeNetworkProbe {
             return facts
         }
         facts.kubelet = RunningKubelet.find()
-        let nodes: [IPAddress] = facts.routes.filter { $0.via == .tunnel && $0.state == .ok }.compactMap {
-            IPAddress($0.destination)
-        }
+        let uncarried = Set<String>(facts.network.problems.filter { $0.kind == .notCarried }.map(\.subject))
+        let nodes: [IPAddress] = facts.network.nodes.filter { !uncarried.contains($0) }.compactMap { IPAddress($0) }
         let tried = Array(nodes.prefix(self.scope.isComplete ? .max : NodeScope.limit))
         facts.triedNodes = tried.count
         for (node, failure) in await tried.concurrentMap(width: 64, { ($0, await self.failure(toReach: $0)) }) {

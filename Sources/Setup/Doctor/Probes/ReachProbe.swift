@@ -24,24 +24,16 @@ struct Reach: Sendable, Equatable {
 
 /// Tries the paths that do not begin at this controller, by asking the workers, and the LAN hosts from both ends.
 struct ReachProbe: Sendable {
-    /// The rows of the node network.
-    let routes: [RouteRow]
+    let lanHosts: [NodeNetworkStatus.LANHost]
     let timeout: Duration
 
     private static let lanTargetLimit: Int = 32
 
     /// Only single addresses can be tried, each at the first port of each of its ranges.
     var lanTargets: [HostPort] {
-        let listed: [RouteRow] = self.routes.filter { row in
-            if case .gateway? = row.via { return true }
-            return row.reason == nil && (row.via == .lan || row.via == .servers)
-        }
-        // A row of `lan_hosts` has the form `10.0.0.50 port 2049,3260-3262`.
-        let targets: [HostPort] = listed.flatMap { row -> [HostPort] in
-            let words: [Substring] = row.destination.split(separator: " ")
-            guard words.count == 3, let address = IPAddress(String(words[0])) else { return [] }
-            let ports: [Int] = words[2].split(separator: ",").compactMap { Int($0.prefix { $0 != "-" }) }
-            return ports.compactMap { HostPort(host: .address(address), port: $0) }
+        let targets: [HostPort] = self.lanHosts.filter(\.routed).flatMap { host -> [HostPort] in
+            guard let range = CIDR(host.range), range == CIDR(range.network) else { return [] }
+            return host.ports.compactMap { HostPort(host: .address(range.network), port: $0.lowerBound) }
         }
         return Array(targets.prefix(Self.lanTargetLimit))
     }
@@ -57,10 +49,10 @@ struct ReachProbe: Sendable {
     /// Each worker tries this controller, the LAN hosts and a pod on the next worker, so the work is linear.
     /// - Parameter own: the ports of this controller that workers need.
     func plan(for nodes: [NodeHealth], own: [HostPort]) -> [[Reach]] {
-        let workers: [NodeHealth] = nodes.filter { $0.route?.client != nil && !NodeHealthDiagnosis.isOutOfReach($0) }
+        let workers: [NodeHealth] = nodes.filter { $0.route?.worker != nil && !NodeHealthDiagnosis.isOutOfReach($0) }
         let withPods: [NodeHealth] = workers.filter { $0.reachedPod != nil }
         return workers.map { worker in
-            let sender: String? = worker.route?.client
+            let sender: String? = worker.route?.worker
             var reaches: [Reach] = own.map {
                 Reach(purpose: .controller, sender: sender, target: $0, receiver: $0.address?.description)
             }
@@ -68,7 +60,7 @@ struct ReachProbe: Sendable {
             let others: [NodeHealth] = withPods.filter { $0.node.name != worker.node.name }
             if let next = others.first(where: { $0.node.name > worker.node.name }) ?? others.first, let pod = next.reachedPod {
                 reaches.append(
-                    Reach(purpose: .pod(node: next.node.name), sender: sender, target: pod, receiver: next.route?.client))
+                    Reach(purpose: .pod(node: next.node.name), sender: sender, target: pod, receiver: next.route?.worker))
             }
             return reaches
         }

@@ -1,5 +1,4 @@
 import Addresses
-import AdminClient
 import AdminModel
 import Intercept
 import NIOCore
@@ -31,8 +30,8 @@ struct WorkerProbe {
         // The machine's own state would not tell: `kubeadm reset` leaves the CNI's devices behind.
         if case .unreachable = facts.kubeletOutcome { facts.isNode = await self.callBack?.isNode() ?? false }
         facts.kernelLacks = self.daemon.client?.kernelLacks ?? []
-        if case .routes(let routes) = facts.interception {
-            facts.unrouted = Set(routes.map(\.0.destination).filter(Self.lacksRoute))
+        if case .addresses(let addresses) = facts.interception {
+            facts.unrouted = Set(addresses.map(\.0.addr).filter(Self.lacksRoute))
         }
         return facts
     }
@@ -57,11 +56,9 @@ struct WorkerProbe {
         }
         guard status.ready else { return .unknown("the client has no link") }
         do {
-            let routes = try await AdminClient(socket: self.daemon.socket, timeout: self.timeout).routes()
-            let targets = routes.filter { $0.kind == .intercept }.compactMap { route in
-                HostPort(route.destination).map { (route, $0) }
-            }
-            return .routes(await targets.concurrentMap { route, target in (route, await probe.handshake(with: target)) })
+            let targets: [(ApiserverStatus, HostPort)] = try DaemonStatus.client(status).nodeNetwork().apiservers
+                .compactMap { apiserver in HostPort(apiserver.addr).map { (apiserver, $0) } }
+            return .addresses(await targets.concurrentMap { ($0, await probe.handshake(with: $1)) })
         } catch {
             return .unknown("\(error)")
         }

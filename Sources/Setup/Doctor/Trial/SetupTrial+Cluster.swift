@@ -11,10 +11,7 @@ extension SetupTrial {
     func tryPeers() async throws -> Result {
         let peers: [PeerStatus] = try await self.admin.peers().filter { $0.state == .alive }
         guard !peers.isEmpty else { return .needless("no other one runs") }
-        guard !peers.contains(where: { $0.dialsIn == nil }) else {
-            return .skipped("the running server is older than this command")
-        }
-        let unable: [String] = peers.filter { $0.dialsIn == false }.map(\.name)
+        let unable: [String] = peers.filter { !($0.dialsIn ?? false) }.map(\.name)
         guard !unable.isEmpty else { return .passed }
         let own: HostPort? = try self.record.controller.map { try ControllerAddresses($0).peer }
         return .failed(
@@ -37,8 +34,8 @@ extension SetupTrial {
 
     func tryAgentsApiserver() async throws -> Result {
         guard case .client(let status) = try await self.admin.status() else { return .skipped("no client answers") }
-        let agent = NodeAgent(on: self.machine, status: status, routes: try await self.admin.routes())
-        // A kubelet's file may be left from another cluster, until `kubeadm reset`. A server before 0.7.0 does not say.
+        let agent = try NodeAgent(on: self.machine, status: status)
+        // A kubelet's file may be left from another cluster, until `kubeadm reset`.
         let isNode: Bool = (try? await self.callBack(.random(in: Probe.tags)))?.isNode ?? false
         let authorities: [String] = isNode || self.record.nodeNetwork == nil ? [] : agent.authoritiesInUse
         if !authorities.isEmpty, await self.isOfAnotherCluster(agent, trusting: authorities) {

@@ -1,10 +1,13 @@
 import Addresses
+import AdminClient
 import AdminModel
 import Enrolment
 import Glibc
 import Kubernetes
+import KubernetesSetup
 import NIOCore
 import NodeNetwork
+import Provisioning
 import Settings
 import Support
 
@@ -17,9 +20,10 @@ extension SetupTrial {
     private static let wireGuardPorts: [Int] = [51_820, 51_871]
 
     func tryDevice() async throws -> Result {
+        let network: NodeNetworkStatus = try await self.admin.nodeNetwork()
         let targets: [IPAddress] = Array(try await self.deviceTargets().prefix(Self.targetLimit))
         let hasWorkersAsTargets: Bool = self.role == .server || self.record.nodeIP != nil
-        if !hasWorkersAsTargets, let first = targets.first, let source = try await self.ownKubelet()?.address,
+        if !hasWorkersAsTargets, let first = targets.first, let source = network.nodeIP?.ipv4,
             targets.allSatisfy({ Self.stopsEveryOverlay(from: source, to: $0) })
         {
             return .failed(
@@ -27,8 +31,7 @@ extension SetupTrial {
                     + NodeNetworkSettings.interface, Lead(kind: .dns, address: first, port: AdmittedTraffic.overlayPorts[0]))
         }
         // An intercepted connection is accepted on this machine, and never enters the device.
-        let intercepted: [HostPort] = try await self.admin.routes().filter { $0.kind == .intercept && $0.via != .tunnel }
-            .compactMap { HostPort($0.destination) }
+        let intercepted: [HostPort] = network.apiservers.filter { $0.way != .tunnel }.compactMap { HostPort($0.addr) }
         return await targets.concurrentMap { await self.reach($0, besides: intercepted) }.best
             ?? (hasWorkersAsTargets
                 ? .needless("no worker is known to be linked") : .skipped("no server has named a controller's Node"))
@@ -38,8 +41,7 @@ extension SetupTrial {
     func tryCallBack() async throws -> Result {
         let answer: CallBack
         do { answer = try await self.callBack(.random(in: Probe.tags)) } catch {
-            return .skipped(
-                "no server took the request, which needs version 0.7.0: \(PrintableText.clean("\(error)", limit: 200))")
+            return .skipped("no server took the request: \(PrintableText.clean("\(error)", limit: 200))")
         }
         let port: Int = Node.defaultKubeletPort
         let failure = "\(answer.server) cannot connect to port \(port) of this machine, where the apiserver reaches the kubelet"
@@ -56,18 +58,16 @@ extension SetupTrial {
 
     /// Returns the addresses of machines that are known to run, because silence from one that is switched off proves nothing.
     private func deviceTargets() async throws -> [IPAddress] {
-        // A server before 0.7.0 names none.
         guard self.role == .server else {
+            // If no server takes the request, the trial says that it had no target.
             return (try? await self.callBack(.random(in: Probe.tags)))?.running.compactMap { IPAddress($0) } ?? []
         }
-        return try await self.admin.routes()
-            .filter { $0.kind == .nodeNetwork && $0.state == .ok && !$0.isIPv6 && $0.client != nil }
-            .compactMap { IPAddress($0.destination) }
+        let addresses: [NodeAddressStatus] = try await self.admin.nodeNetworkOverview().addresses
+        return addresses.filter { $0.isOfOnlineWorker && !$0.ipv6 }.compactMap { IPAddress($0.address) }
     }
 
     private func ownKubelet() async throws -> HostPort? {
-        let own: RouteRow? = try await self.admin.routes().first { $0.kind == .nodeNetwork && $0.via == .local && !$0.isIPv6 }
-        return HostPort("\(own?.destination ?? ""):\(Node.defaultKubeletPort)")
+        try await self.admin.nodeNetwork().nodeIP.flatMap { HostPort(host: .address($0.ipv4), port: Node.defaultKubeletPort) }
     }
 
     private func kubeletListens() async throws -> Bool {

@@ -10,7 +10,7 @@ extension SetupTrial {
         let deadline: ContinuousClock.Instant = .now + Self.secondLinkTime
         while true {
             guard case .client(let status) = try await self.admin.status() else { return .skipped("no client answers") }
-            guard let redundancy = status.redundancy else { return .skipped("the running client is older than this command") }
+            let redundancy: RedundancyStatus = status.redundancy
             guard let reason = redundancy.reason else { return .passed }
             if redundancy.state == .dependent || .now > deadline { return .doubtful("This worker \(reason).") }
             try await Task.sleep(for: .milliseconds(200))

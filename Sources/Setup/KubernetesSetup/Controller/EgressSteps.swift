@@ -105,13 +105,13 @@ enum EgressSteps {
 
     private static func checkNodeNetwork(on machine: Machine) async throws {
         // A server that does not answer counts as one whose node network is down.
-        let routes = NodeRoutes((try? await AdminClient(socket: machine.adminSocket(of: .server)).routes()) ?? [])
-        guard case .up = routes.state else {
+        let admin = AdminClient(socket: machine.adminSocket(of: .server))
+        guard let status = try? await admin.status(), try status.nodeNetwork().state == .up else {
             throw SetupError(
                 .configuration,
                 "--no-egress needs a server that already runs with the node network; run this with --node-network alone first")
         }
-        let nodes = routes.nodesNeedingEgress
+        let nodes = try await admin.nodeNetworkOverview().needingEgress
         guard !nodes.isEmpty else { return }
         let names = nodes.prefix(5).joined(separator: ", ") + (nodes.count > 5 ? " and \(nodes.count - 5) more" : "")
         throw SetupError(

@@ -10,18 +10,18 @@ package struct NodeAgent: Sendable {
     private let machine: Machine
     /// Nil in a cluster that is not of k3s or RKE2.
     private let agent: Agent?
-    private let routes: NodeRoutes
+    private let network: NodeNetworkStatus
 
-    /// - Parameter routes: all of the client's.
-    package init(on machine: Machine, status: ClientStatus, routes: [RouteRow]) {
+    /// Throws if the client is too old to describe its node network.
+    package init(on machine: Machine, status: ClientStatus) throws {
         self.machine = machine
         self.agent = Distribution(rawValue: status.distribution ?? "").flatMap { Agent($0, on: machine) }
-        self.routes = NodeRoutes(routes)
+        self.network = try DaemonStatus.client(status).nodeNetwork()
     }
 
     /// The addresses that lead to this cluster's apiserver, whatever the machine's files say.
     package func clusterApiservers(endpointHost: String?) -> [HostPort] {
-        self.routes.apiserversForAgent(endpointHost: endpointHost)
+        self.network.apiserversForAgent(endpointHost: endpointHost)
     }
 
     /// The addresses of the apiserver that it uses, or will use once it is installed. It needs one of them.
@@ -49,14 +49,14 @@ package struct NodeAgent: Sendable {
     package var proxyHazard: Hazard? {
         let service: SystemdService? = self.agent == nil ? KubeletAddress(machine: self.machine).service : self.agent?.service
         guard let service, let proxy = ProxyEnvironment(service.environment) else { return nil }
-        let apiservers: [CIDR] = self.routes.controllerApiservers.compactMap(\.address).map { CIDR($0) }
-        return proxy.hazard(of: service.name, destinations: [self.routes.ownRange].compactMap(\.self) + apiservers)
+        let apiservers: [CIDR] = self.network.controllerApiservers.compactMap(\.address).map { CIDR($0) }
+        return proxy.hazard(of: service.name, destinations: [self.network.ownRange].compactMap(\.self) + apiservers)
     }
 
     /// Says why an installed agent of k3s or RKE2 would not start with its node address; nil if it would.
     package var addressProblem: (unit: String, message: String)? {
         // `join` reports a file that cannot be read.
-        guard let agent, let unit = agent.service?.name, !agent.isServer, case .up(let address) = self.routes.state,
+        guard let agent, let unit = agent.service?.name, !agent.isServer, let address = self.network.confirmedIP,
             let given = try? agent.configuration().nodeIPs, !address.ipv4Only.isGiven(by: given)
         else { return nil }
         let places: String = given.map { "\($0.value) in \($0.path)" }.joined(separator: " and ")

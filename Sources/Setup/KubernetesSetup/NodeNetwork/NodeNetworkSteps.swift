@@ -109,7 +109,7 @@ package struct NodeNetworkSteps: Sendable {
         let candidates: [Distribution] =
             self.distribution(status).map { [$0] } ?? (kubelet.file == nil ? Distribution.allCases : [])
         var address: NodeIP?
-        if status?.name == self.name, case .up(let own)? = try? await self.routes().state { address = own }
+        if let status, status.name == self.name { address = try DaemonStatus.client(status).nodeNetwork().confirmedIP }
         return try candidates.compactMap { Agent($0, on: self.machine) }.flatMap {
             try $0.check(address: address, worker: self.name)
         }
@@ -147,7 +147,7 @@ package struct NodeNetworkSteps: Sendable {
         return status
     }
 
-    /// The cluster knows best, but a server before version 0.6.0 does not say. Beside kubeadm, files may be left over.
+    /// The cluster knows best, but says nothing before the first link. Beside kubeadm, files may be left over.
     private func distribution(_ status: ClientStatus?) -> Distribution? {
         if let named = Distribution(rawValue: status?.distribution ?? "") { return named }
         return self.kubelet?.file == nil ? .installed(on: self.machine) : nil
@@ -194,17 +194,16 @@ package struct NodeNetworkSteps: Sendable {
     /// Nil unless the daemon has a node address.
     /// - Parameter awaitsControllers: whether the other controllers are only now being invited, so that their absence is no news.
     package func report(name: String, awaitsControllers: Bool) async -> Report? {
-        guard let routes = try? await self.routes(), case .up(let address) = routes.state else { return nil }
-        let expected: [String] = awaitsControllers ? routes.absentControllers : []
-        let sideEffects: [String] = routes.sideEffects.filter { !expected.contains($0) }
-        var report = Report(
-            address: address.ipv4, paragraphs: [], warnings: sideEffects.map { PrintableText.clean($0, limit: 400) })
+        guard let network = try? await self.admin.nodeNetwork(), let address = network.confirmedIP else { return nil }
+        // The daemon has just answered. If it no longer does, the report only has less to say.
+        let overview: NodeNetworkOverview? = self.existing.role == .server ? try? await self.admin.nodeNetworkOverview() : nil
+        let warnings: [String] = network.setupWarnings(others: overview?.addresses ?? [], awaitsControllers: awaitsControllers)
+        var report = Report(address: address.ipv4, paragraphs: [], warnings: warnings.map { PrintableText.clean($0, limit: 400) })
         if self.nodeIP != nil { report.paragraphs = ["It reaches the workers from \(address). Its kubelet was not changed."] }
         guard let kubelet else { return report }
-        // The daemon has just answered. If it no longer does, the advice is only more general.
         let status: ClientStatus? = try? await self.clientStatus()
         let distribution: Distribution? = self.distribution(status)
-        if let hazard = status.flatMap({ NodeAgent(on: self.machine, status: $0, routes: routes.all).proxyHazard }) {
+        if let status, let hazard = try? NodeAgent(on: self.machine, status: status).proxyHazard {
             report.warnings.append(hazard.warning)
         }
         if let distribution, distribution.hasAgentTunnels, !self.mayUseOtherAgent {
@@ -212,11 +211,11 @@ package struct NodeNetworkSteps: Sendable {
                 "Its node address is \(address). The cluster runs \(distribution): install that, and repeat this command."
             ]
         } else if let distribution {
-            let advice: String = distribution.joinAdvice(name: name, address: address, apiserver: routes.apiserver)
+            let advice: String = distribution.joinAdvice(name: name, address: address, apiserver: network.apiserver)
             let isDone: Bool = distribution.hasAgentTunnels && self.machine.isKubernetesNode
             report.paragraphs = [isDone ? "Its node address is \(address)." : advice]
         } else if kubelet.file == nil {
-            report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: routes.apiserver)]
+            report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: network.apiserver)]
         } else if self.machine.isKubernetesNode, let earlierKubelet = self.existing.kubelet, !earlierKubelet.uses(address) {
             report.paragraphs = [
                 "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
@@ -231,32 +230,31 @@ package struct NodeNetworkSteps: Sendable {
         return report
     }
 
-    private func routes() async throws -> NodeRoutes {
-        NodeRoutes(try await AdminClient(socket: self.machine.adminSocket(of: self.existing.role)).routes())
-    }
+    private var admin: AdminClient { AdminClient(socket: self.machine.adminSocket(of: self.existing.role)) }
 
     private func address() async throws -> NodeIP {
         let start = ContinuousClock.now
         let timeout: Duration = Self.addressTimeout.extended(until: self.deadline)
         while true {
-            let state: NodeRoutes.State
+            let network: NodeNetworkStatus
             var remedy = "see gotunnelctl doctor"
             do {
-                state = try await self.routes().state
+                network = try await self.admin.nodeNetwork()
                 if self.kubelet != nil { remedy = "check that the controllers have --node-network" }
+            } catch let error as OutdatedDaemon {
+                throw SetupError(.configuration, "\(error); then repeat this command")
             } catch {
-                state = .waiting("\(error)")
+                network = NodeNetworkStatus(.waiting, reason: "\(error)")
             }
-            switch state {
-            case .up(let address): return address
-            case .refused(let reason) where .now > start + Self.refusalTimeout:
-                throw SetupError(.configuration, "\(PrintableText.clean(reason, limit: 600)); then repeat this command")
-            case .waiting(let reason) where .now > start + timeout:
+            if let address = network.confirmedIP { return address }
+            let reason: String = PrintableText.clean(network.reason ?? "the daemon runs without node_network", limit: 600)
+            if network.state == .refused {
+                if .now > start + Self.refusalTimeout { throw SetupError(.configuration, "\(reason); then repeat this command") }
+            } else if .now > start + timeout {
                 throw SetupError(
-                    after: timeout, waitingUntil: "this machine has its node address",
-                    obstacle: PrintableText.clean(reason, limit: 600), remedy: remedy)
-            default: try await Task.sleep(for: .milliseconds(200))
+                    after: timeout, waitingUntil: "this machine has its node address", obstacle: reason, remedy: remedy)
             }
+            try await Task.sleep(for: .milliseconds(200))
         }
     }
 }

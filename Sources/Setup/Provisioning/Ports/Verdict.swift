@@ -11,8 +11,8 @@ package enum Verdict: Equatable, Sendable {
 
     package static func ofExposure(_ name: String, in status: ClientStatus) -> Verdict {
         guard let exposure = status.exposures.first(where: { $0.name == name }) else { return Self.unloaded }
-        let accepted = exposure.acceptedBy ?? []
-        let refused = exposure.refusedBy ?? []
+        let accepted = exposure.acceptedBy
+        let refused = exposure.refusedBy
         let reason = exposure.reason ?? ""
         let linked = status.links.filter { $0.state == .active || $0.state == .standby }.compactMap(\.server)
         guard !linked.isEmpty else { return Self.unlinked(status) }
@@ -31,7 +31,7 @@ package enum Verdict: Equatable, Sendable {
         guard let reason = forward.reason else { return .works(warning: nil) }
         if forward.cause == .cannotListen { return .refused(reason) }
         guard status.links.contains(where: { $0.state != .down }) else { return Self.unlinked(status) }
-        let offered = status.services ?? []
+        let offered = status.services
         guard !offered.contains(forward.service) else { return .works(warning: reason) }
         return .refused(
             "no service \(forward.service) is offered to this worker"

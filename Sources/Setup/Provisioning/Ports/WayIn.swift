@@ -15,11 +15,11 @@ package struct WayIn: Sendable {
     private let exposures: [String]
     private let nodeAddress: String?
 
-    package init(exposures: [ExposureStatus], streams: [StreamRow], routes: [RouteRow]) {
+    package init(exposures: [ExposureStatus], streams: [StreamRow], nodeAddress: String?) {
         let inUse = Set(streams.filter { $0.kind == .exposure }.map(\.target))
         self.exposures = exposures.filter { $0.name == "ssh" || $0.target.hasSuffix(":22") || inUse.contains($0.name) }.map(
             \.name)
-        self.nodeAddress = routes.first { $0.kind == .nodeNetwork && $0.via == .local }?.destination
+        self.nodeAddress = nodeAddress
     }
 
     /// Nil if no way in is affected.

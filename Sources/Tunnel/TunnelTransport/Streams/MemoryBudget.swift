@@ -30,9 +30,9 @@ package final class MemoryBudget: Sendable {
         return self.held < limit / 2 ? min(limit / 16, 1 << 30) : 0
     }
 
-    package var pressure: MemoryPressure {
-        let held = self.held
-        let limit = self.limit
+    package var pressure: MemoryPressure { Self.pressure(held: self.held, limit: self.limit) }
+
+    package static func pressure(held: Int, limit: Int) -> MemoryPressure {
         if held >= limit { return .exhausted }
         return held >= limit / 5 * 4 ? .busy : .none
     }

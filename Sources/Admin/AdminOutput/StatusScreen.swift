@@ -24,12 +24,11 @@ package struct StatusScreen {
     }
 
     private func text(of status: ServerStatus) -> String {
-        let workers: String? = status.workers.map { "\($0.online) of \($0.online + $0.offline) online" }
         let usesEtcd: Bool = status.engine == "etcd" || status.etcdEndpoint != nil
         let facts: [String?] = [
             Self.headline("controller \(status.name)", isReady: status.ready, status.reason, isDraining: status.draining),
             Self.fact("controllers", status.role == .single ? "this one, without a cluster" : Self.controllers(of: status)),
-            Self.fact("workers", workers ?? "\(status.clusterClients ?? status.clients) online"),
+            Self.fact("workers", StatusText.workers(status.workers)),
             Self.fact("etcd", usesEtcd ? status.etcdEndpoint ?? "not connected" : nil),
             Self.version(status.version, of: status.process),
         ]

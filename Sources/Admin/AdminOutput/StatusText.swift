@@ -16,9 +16,7 @@ package enum StatusText {
                 status.name, "server \(status.version), \(status.role.rawValue)", status.ready, status.reason, status.draining)
         ]
         if status.role != .single { lines += ["cluster:", "  " + cluster(status)] }
-        if let workers = status.workers {
-            lines += ["workers:", "  \(workers.online) of \(workers.online + workers.offline) online"]
-        }
+        lines += ["workers:", "  \(workers(status.workers))"]
         let own =
             ["clients \(status.clients)   streams \(status.streams)   \(sessions(status.sessions))"] + process(status.process)
         lines += ["this server:"] + own.map { "  " + $0 }
@@ -44,7 +42,7 @@ package enum StatusText {
         if let waiting = status.waiting { lines.append("WAITING: \(PrintableText.clean(waiting, limit: 1_000))") }
         if let split = status.split, !split.suspended { lines.append(warning("\(split.message); \(split.remedy)")) }
         let lostVotes: [String] = (status.lostVotes ?? []).map { "\($0) has lost its vote; run gotunnelctl cluster add \($0)" }
-        let problems: [String?] = [status.engineWarning] + lostVotes + [status.workers?.warning, status.settingsProblem]
+        let problems: [String?] = [status.engineWarning] + lostVotes + [status.workers.warning, status.settingsProblem]
         let differences: [String] = (status.policyDifferences ?? []).map(\.description)
         return lines + (problems.compactMap(\.self) + differences).map(warning)
     }
@@ -65,6 +63,8 @@ package enum StatusText {
         return "\(PrintableText.clean(name)): \(PrintableText.clean(what)), \(state)\(more)"
     }
 
+    static func workers(_ totals: WorkerTotals) -> String { "\(totals.online) of \(totals.online + totals.offline) online" }
+
     static func sessions(_ totals: SessionTotals) -> String {
         "sessions \(totals.linked) linked, \(totals.waiting) waiting   resumes \(totals.resumes)"
             + (totals.resumes > 0 ? " (\(HumanText.bytes(totals.resumedBytes)) sent again)" : "")
@@ -72,7 +72,7 @@ package enum StatusText {
 
     private static func cluster(_ status: ServerStatus) -> String {
         let etcd = status.engine == "etcd" || status.etcdEndpoint != nil
-        return (status.clusterClients.map { "clients \($0)   " } ?? "")
+        return "clients \(status.clusterClients)   "
             + "leader \(status.leader.map { PrintableText.clean($0) } ?? "none")   term \(status.term)"
             + (status.settingsRevision.map { "   settings revision \($0)" } ?? "")
             + (etcd ? "   etcd \(PrintableText.clean(status.etcdEndpoint ?? "not connected"))" : "")
@@ -85,7 +85,6 @@ package enum StatusText {
             + "   fds \(process.openFds)" + (process.congestionControl.map { "   tcp \(PrintableText.clean($0))" } ?? "")
             + (process.linksOnCubic.map { " on \($0) of the links" } ?? "")
             + (process.offload.map { "   offload \(PrintableText.clean($0))" } ?? "")
-        guard let tls = process.tls else { return [usage] }
-        return [usage, "tls \(PrintableText.clean(tls.provider)) (\(PrintableText.clean(tls.version)))"]
+        return [usage, "tls \(PrintableText.clean(process.tls.provider)) (\(PrintableText.clean(process.tls.version)))"]
     }
 }

@@ -2,85 +2,83 @@ import Addresses
 import AdminModel
 import Settings
 
-/// What `gotunnelctl routes` shows. A reason in a row that is `ok` is a side effect that the operator should know.
+/// The routes of a `DeviceReport`.
 extension KernelState.Family {
     /// A CNI may have a route for every Node inside a listed range.
-    private static let keptRowLimit: Int = 16
+    private static let keptRangeLimit: Int = 16
 
-    func rows(misrouted: [CIDR: String] = [:]) -> [RouteRow] {
+    func reportedRoutes(misrouted: [CIDR: String] = [:]) -> [NodeRoute] {
         let plan: NodePlan = self.plan
         let sideEffect: String? = plan.lackOfFallback ?? plan.overlapWithPods ?? plan.lackOfLinkMark
-        var rows: [RouteRow] = [RouteRow(plan.assignment.address, via: .local, reason: sideEffect)]
-        rows += plan.rangeRows(misrouted: misrouted)
-        if plan.family == .ipv4 { rows += plan.input.podPorts.map { RouteRow($0, via: .hostNetworkPod) } + plan.interfaceRows }
-        guard plan.input.isWorker else { return rows + plan.lanRows }
-        return rows + self.list.entries.flatMap(self.lanRows) + plan.nodeRows(misrouted: misrouted)
+        var routes: [NodeRoute] = [NodeRoute(.own(plan.assignment.address), .sideEffect, sideEffect)]
+        routes += plan.reportedRanges(misrouted: misrouted)
+        if plan.family == .ipv4 {
+            routes += plan.input.podPorts.map { NodeRoute(.other("\($0)", via: .hostNetworkPod)) }
+            routes += plan.reportedInterfaces
+        }
+        guard plan.input.isWorker else { return routes + plan.reportedLANHosts }
+        return routes + self.list.entries.flatMap(self.reportedLANHosts) + plan.reportedNodes(misrouted: misrouted)
     }
 
-    private func lanRows(of entry: TunnelList.Entry) -> [RouteRow] {
+    private func reportedLANHosts(of entry: TunnelList.Entry) -> [NodeRoute] {
         guard let host = entry.lanHost else { return [] }
         let hasLastResort: Bool = self.plan.needsLastResort && self.plan.facts.defaultRoute == .missing
-        guard !entry.ranges.isEmpty, entry.way == .tunnel || hasLastResort else { return [RouteRow(host, via: .ownRoute)] }
-        let kept: [LANHost] = entry.keptRanges.prefix(Self.keptRowLimit).compactMap { LANHost($0, ports: host.ports) }
-        return [RouteRow(host, via: self.plan.input.learned.gateway.map { .gateway($0) } ?? .servers)]
-            + kept.map { RouteRow($0, via: .ownRoute) }
+        guard !entry.ranges.isEmpty, entry.way == .tunnel || hasLastResort else { return [NodeRoute(.ownLANHost(host))] }
+        let kept: [LANHost] = entry.keptRanges.prefix(Self.keptRangeLimit).compactMap { LANHost($0, ports: host.ports) }
+        let via: RouteRow.Via = self.plan.input.learned.gateway.map { .gateway($0) } ?? .servers
+        return [NodeRoute(.lanHost(host, via: via))] + kept.map { NodeRoute(.ownLANHost($0)) }
     }
 }
 
-extension RouteRow {
-    init(_ destination: some CustomStringConvertible, via: Via?, state: State = .ok, reason: String? = nil) {
-        self.init(destination: "\(destination)", kind: .nodeNetwork, via: via, state: state, reason: reason)
-    }
-
+extension NodeRoute {
     static func advice(toList interface: String, as role: InterfaceRole) -> String {
         "add interfaces: {\(role): [\(interface)]} under kubernetes in this machine's file, and run gotunnelctl reload"
     }
 }
 
 extension NodePlan {
-    fileprivate func rangeRows(misrouted: [CIDR: String]) -> [RouteRow] {
+    fileprivate func reportedRanges(misrouted: [CIDR: String]) -> [NodeRoute] {
         let exclusions: [CIDR] = self.exclusions
         return self.claimedRanges.flatMap { range in
             let routed: [CIDR] = range.subtracting(exclusions)
             let failure: String? = routed.lazy.compactMap { misrouted[$0] }.first
-            let reason: String? = failure ?? self.fakeIPs ?? self.hiddenNetwork(in: routed)
-            let carried = RouteRow(range, via: .tunnel, state: failure == nil ? .ok : .offline, reason: reason)
-            return (routed.isEmpty ? [] : [carried]) + range.subtracting(routed).map(self.row(excluding:))
+            let carried = NodeRoute(.range(range), failure: failure, sideEffect: self.fakeIPs ?? self.hiddenNetwork(in: routed))
+            return (routed.isEmpty ? [] : [carried]) + range.subtracting(routed).map(self.reported(excluding:))
         }
     }
 
-    /// Rows for the interfaces that have their role from `InheritedLANs`, and for those that cannot have the role that the file
+    /// The interfaces that have their role from `InheritedLANs`, and those that cannot have the role that the file
     /// states.
-    fileprivate var interfaceRows: [RouteRow] {
+    fileprivate var reportedInterfaces: [NodeRoute] {
         self.roles.entries.filter(\.isConnected).compactMap { entry in
             var reason: String?
             if entry.reason == .inherited {
                 // A controller shows only the first 200 bytes of a finding.
                 reason =
                     "may route into the cluster, as before 0.8.0; if you want that, "
-                    + "\(RouteRow.advice(toList: entry.name, as: .lan)); if not, list it as outside"
+                    + "\(NodeRoute.advice(toList: entry.name, as: .lan)); if not, list it as outside"
             } else if let stated = self.input.statedRoles[InterfacePattern(entry.name)], stated != entry.role {
                 reason =
                     "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); "
                     + "remove it from kubernetes.interfaces"
             }
-            return reason.map { RouteRow("from \(entry.name)", via: .interface, reason: $0) }
+            return reason.map { NodeRoute(.other("from \(entry.name)", via: .interface), .interfaceRole, $0) }
         }
     }
 
     /// On a controller or an ordinary Node.
-    fileprivate var lanRows: [RouteRow] {
-        guard self.input.isController else { return self.assignment.lanHosts.map { RouteRow($0, via: .ownRoute) } }
+    fileprivate var reportedLANHosts: [NodeRoute] {
+        guard self.input.isController else { return self.assignment.lanHosts.map { NodeRoute(.ownLANHost($0)) } }
         let distant: [CIDR] = self.distantLANHosts
         return self.assignment.lanHosts.map { host in
             let reason: String =
                 "this controller forwards nothing there, because it has no route within a private network; "
                 + "if the host is in its network, run ip route add \(host.range) via ROUTER"
-            return RouteRow(host, via: .lan, reason: distant.contains(host.range) ? reason : nil)
+            return NodeRoute(.lanHost(host, via: .lan), .distantLANHost, distant.contains(host.range) ? reason : nil)
         }
     }
 
-    fileprivate func nodeRows(misrouted: [CIDR: String]) -> [RouteRow] {
+    fileprivate func reportedNodes(misrouted: [CIDR: String]) -> [NodeRoute] {
         let links: [IPAddress] = self.input.links.addresses
         return self.otherNodes.map { node in
             guard !self.localAddresses.contains(node) else {
@@ -91,23 +89,22 @@ extension NodePlan {
                 let reason: String =
                     "it is this machine's own address or gateway, so connections there do not enter the tunnel; "
                     + "\(ownNode)renumber either network"
-                return RouteRow(node, via: nil, state: .refused, reason: reason)
+                return NodeRoute(.excludedNode(node), .outOfReach, reason)
             }
-            if let failure = misrouted[CIDR(node)] { return RouteRow(node, via: .tunnel, state: .offline, reason: failure) }
             // If the worker dials a server at that address, the machine in its LAN is that very Node, and nothing is hidden.
             let hidesNeighbour: Bool = self.facts.networks.interface(onLinkWith: node) != nil && !links.contains(node)
             let hidden = "it is also in this machine's LAN: the admitted ports reach the Node, not a neighbour with that address"
-            return RouteRow(node, via: .tunnel, reason: hidesNeighbour ? hidden : nil)
+            return NodeRoute(.node(node), failure: misrouted[CIDR(node)], sideEffect: hidesNeighbour ? hidden : nil)
         }
     }
 
-    private func row(excluding range: CIDR) -> RouteRow {
+    private func reported(excluding range: CIDR) -> NodeRoute {
         if self.mayHaveNodes(in: range) {
-            return RouteRow(range, via: nil, state: .refused, reason: self.reason(forExcluding: range))
+            return NodeRoute(.excludedRange(range), .outOfReach, self.reason(forExcluding: range))
         }
-        return RouteRow(
-            range, via: nil,
-            reason: "this part of node_cidr stays with this machine's own network; choose another node_cidr before it has Nodes")
+        return NodeRoute(
+            .excludedRange(range), .sideEffect,
+            "this part of node_cidr stays with this machine's own network; choose another node_cidr before it has Nodes")
     }
 
     private func hiddenNetwork(in routed: [CIDR]) -> String? {
