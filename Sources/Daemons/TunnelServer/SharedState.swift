@@ -20,7 +20,7 @@ final class SharedState: Sendable {
     let cluster: any ClusterEngine
     let directory: ClusterDirectory
     let servers: ServerList
-    let routing: RoutingTable
+    let routing: ClusterMap
     /// Nil without `pod_network`.
     let podInterception: PodInterception?
     /// Nil without `node_network`.
@@ -42,7 +42,7 @@ final class SharedState: Sendable {
 
     /// - Parameter records: those on disk. The sessions of a handoff need them before the cluster starts.
     init(
-        _ settings: ServerSettings, tokens: TokenRing, records: Records, cluster: any ClusterEngine, routing: RoutingTable,
+        _ settings: ServerSettings, tokens: TokenRing, records: Records, cluster: any ClusterEngine, routing: ClusterMap,
         proof: PeerProof,
         inherited: InheritedState?,
         logger: Logger

@@ -4,7 +4,7 @@ import Daemon
 struct AccessSource: Sendable {
     let rules: Live<ServerRules>
     let enrolment: RecordStore
-    let routing: RoutingTable
+    let routing: ClusterMap
     let split: Live<SplitVerdict>
 
     var current: ClientAccess {

@@ -14,7 +14,7 @@ struct SettingsAdmin: AdminClusterSettings {
     let rules: Live<ServerRules>
     let cluster: any ClusterEngine
     let directory: ClusterDirectory
-    let routing: RoutingTable
+    let routing: ClusterMap
     let logger: Logger
     let store: RecordStore
 

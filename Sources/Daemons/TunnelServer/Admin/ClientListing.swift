@@ -29,7 +29,7 @@ struct ClientListing {
     }
 
     let directory: ClusterDirectory
-    let routing: RoutingTable
+    let routing: ClusterMap
     let loops: PerLoop<ServerLoop>
 
     func page(_ query: ListQuery) async -> Page<ClientRow> {
@@ -75,7 +75,7 @@ struct ClientListing {
 
 extension ClientRow.Node {
     /// Nil unless a Node is reached through this client.
-    init?(_ client: String, _ routing: RoutingTable) {
+    init?(_ client: String, _ routing: ClusterMap) {
         guard routing.isTunnelled(client), let node = routing.watcher?.withView({ $0.node(named: client) }) ?? nil else {
             return nil
         }

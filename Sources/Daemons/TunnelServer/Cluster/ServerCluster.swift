@@ -85,7 +85,7 @@ final class ServerCluster: Sendable {
     }
 
     /// Passes on the changes of who is linked where, and of the ports.
-    private func followDirectory(loops: PerLoop<ServerLoop>, routing: RoutingTable, announcer: Announcer) {
+    private func followDirectory(loops: PerLoop<ServerLoop>, routing: ClusterMap, announcer: Announcer) {
         self.directory.changes.subscribe { [effects, peers, reservations] change in
             switch change {
             case .client(let client): loops.home(of: client).post { $0.sessions.ownersChanged(client) }

@@ -27,7 +27,7 @@ final class EgressDial {
     private let target: HostPort
     private let source: String
     private let rules: Live<ServerRules>
-    private let table: RoutingTable
+    private let table: ClusterMap
     private let sessions: PerLoop<SessionTable>
     private let environment: TransportEnvironment
     private let holdUntil: Instant
@@ -37,7 +37,7 @@ final class EgressDial {
 
     /// - Parameter completion: called once, possibly before `start` returns.
     init(
-        to target: HostPort, source: String, rules: Live<ServerRules>, table: RoutingTable, sessions: PerLoop<SessionTable>,
+        to target: HostPort, source: String, rules: Live<ServerRules>, table: ClusterMap, sessions: PerLoop<SessionTable>,
         environment: TransportEnvironment, completion: @escaping (Result<Connected, ConnectError>) -> Void
     ) {
         self.target = target

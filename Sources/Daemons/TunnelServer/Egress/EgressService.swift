@@ -13,7 +13,7 @@ import TunnelWire
 final class EgressService: ConnectDelegate {
     let environment: TransportEnvironment
     private let rules: Live<ServerRules>
-    private let table: RoutingTable
+    private let table: ClusterMap
     private let sessions: PerLoop<SessionTable>
     private let metrics: EgressMetrics
     private let logger: Logger
@@ -23,7 +23,7 @@ final class EgressService: ConnectDelegate {
     private let failureLog = OncePer(interval: .seconds(60))
 
     init(
-        rules: Live<ServerRules>, table: RoutingTable, sessions: PerLoop<SessionTable>, metrics: EgressMetrics,
+        rules: Live<ServerRules>, table: ClusterMap, sessions: PerLoop<SessionTable>, metrics: EgressMetrics,
         environment: TransportEnvironment, logger: Logger
     ) {
         self.rules = rules

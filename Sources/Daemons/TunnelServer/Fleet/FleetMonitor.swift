@@ -21,7 +21,7 @@ actor FleetMonitor {
     private let settings: Live<ServerSettings>
     private let rules: Live<ServerRules>
     private let directory: ClusterDirectory
-    private let routing: RoutingTable
+    private let routing: ClusterMap
     private let logger: Logger
     private let admission: Admission
     private let store: RecordStore
@@ -58,7 +58,7 @@ actor FleetMonitor {
     private static let sweepInterval: Duration = .seconds(60)
 
     init(
-        settings: Live<ServerSettings>, rules: Live<ServerRules>, directory: ClusterDirectory, routing: RoutingTable,
+        settings: Live<ServerSettings>, rules: Live<ServerRules>, directory: ClusterDirectory, routing: ClusterMap,
         logger: Logger, admission: Admission,
         store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService, reporter: ServerReporter
     ) {

@@ -20,7 +20,7 @@ struct NodeLocator {
     }
 
     let directory: ClusterDirectory
-    let routing: RoutingTable
+    let routing: ClusterMap
     let store: RecordStore
 
     /// A machine with both daemons has one name for them, which by itself means the worker.

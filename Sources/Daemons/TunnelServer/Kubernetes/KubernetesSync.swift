@@ -10,7 +10,7 @@ import Support
 
 /// Runs the watch of `server.kubernetes` and keeps the tunnelled Nodes on disk.
 struct KubernetesSync: Sendable {
-    let table: RoutingTable
+    let table: ClusterMap
     let metrics: EgressMetrics
     let logger: Logger
     private let errorLog = OncePer(interval: .seconds(60))
@@ -18,7 +18,7 @@ struct KubernetesSync: Sendable {
     private let tunnelled: Live<Set<String>?>
     private let writer: StateWriter
 
-    init(table: RoutingTable, metrics: EgressMetrics, stateDirectory: String, logger: Logger) {
+    init(table: ClusterMap, metrics: EgressMetrics, stateDirectory: String, logger: Logger) {
         self.table = table
         self.metrics = metrics
         self.logger = logger
@@ -32,13 +32,13 @@ struct KubernetesSync: Sendable {
     /// - Parameter limit: in seconds.
     func close(within limit: Double?) async { await self.writer.close(within: limit) }
 
-    /// The routing table for these settings. Throws if the kubeconfig or the state file is invalid; writes nothing.
-    static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> RoutingTable
+    /// The map for these settings. Throws if the kubeconfig or the state file is invalid; writes nothing.
+    static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> ClusterMap
     {
         guard let kubernetes = settings.kubernetes, let watcher = try settings.kubernetesWatcher(in: configEnvironment) else {
-            return RoutingTable(logger: logger)
+            return ClusterMap(logger: logger)
         }
-        return RoutingTable(
+        return ClusterMap(
             watcher: watcher, tunnelled: try TunnelledNodesFile(directory: settings.stateDirectory).load(),
             pods: kubernetes.hasPodNetwork ? PodTable(clusterCIDRs: kubernetes.clusterCIDRs) : nil,
             nodes: kubernetes.nodeNetwork.isEnabled ? NodeDirectory() : nil, logger: logger)

@@ -4,7 +4,7 @@ import TunnelWire
 /// Connects one event loop's `PacketSwitch` with the server's tables and sessions.
 struct LoopPacketRoutes: PacketRoutes {
     let nodes: NodeDirectory
-    let routing: RoutingTable
+    let routing: ClusterMap
     let sessions: SessionTable
     let relay: RelayService
 

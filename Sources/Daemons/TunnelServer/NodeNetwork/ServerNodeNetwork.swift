@@ -28,7 +28,7 @@ struct ServerNodeNetwork: Sendable {
     let settings: Live<ServerSettings>
     let clusterSettings: Live<AppliedSettings>
     let directory: ClusterDirectory
-    let routing: RoutingTable
+    let routing: ClusterMap
     let nodeDevice: NodeDevice?
     let logger: Logger
     let store: RecordStore

@@ -80,7 +80,7 @@ struct StrayNodes {
 }
 
 extension StrayNodes {
-    init(_ routing: RoutingTable, _ records: Records, earlier assignment: NodeAssignment?) {
+    init(_ routing: ClusterMap, _ records: Records, earlier assignment: NodeAssignment?) {
         let shared: [String: [RouteClaims.SharedAddress]] = routing.nodes?.sharedAddresses ?? [:]
         let earlier: [IPAddress: String] = assignment?.controller?.strayNodes ?? [:]
         let suspects: Set<IPAddress> = Set(shared.values.joined().map(\.address.ip) + earlier.keys)

@@ -17,7 +17,7 @@ struct EgressNeed {
     }
 
     /// The names of the Nodes that need it, sorted.
-    static func all(in table: RoutingTable, direct: [CIDR], addresses: [NodeAddressStatus], offline: Set<String>) -> [String] {
+    static func all(in table: ClusterMap, direct: [CIDR], addresses: [NodeAddressStatus], offline: Set<String>) -> [String] {
         let byWorker: [String?: [NodeAddressStatus]] = Dictionary(grouping: addresses.filter { !$0.ipv6 }, by: \.worker)
         let nodes: [Node] = table.watcher?.withView { Array($0.nodes.objects.values) } ?? []
         let needs: [EgressNeed] = nodes.compactMap { node in

@@ -5,7 +5,7 @@ import Settings
 
 /// The rows of `gotunnelctl routes`. Each shows what the router itself decides for its destination.
 enum RouteRows {
-    static func of(_ table: RoutingTable, direct: [CIDR]) -> [RouteRow] {
+    static func of(_ table: ClusterMap, direct: [CIDR]) -> [RouteRow] {
         func row(_ destination: String, _ kind: RouteRow.Kind, probe host: Host, port: Int = 443) -> RouteRow {
             let result = HostPort(host: host, port: port).map { table.routes(to: $0, direct: direct) }
             switch result ?? .failure(.forbidden("\(port) is not a port")) {

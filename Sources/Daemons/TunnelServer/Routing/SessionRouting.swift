@@ -59,7 +59,7 @@ final class SessionRouting {
     }
 
     private var rules: Live<ServerRules> { self.access.rules }
-    private var table: RoutingTable { self.access.routing }
+    private var table: ClusterMap { self.access.routing }
 
     /// The routes change only with the next `applyRules`, because `isWithdrawn` has to compare the old ones with the new first.
     func update(_ details: ClientDetails) { self.details = details }

@@ -17,7 +17,7 @@ final class ClientSession: SessionDelegate {
         let access: AccessSource
         let services: ServiceRegistry
         let servers: ServerList
-        let routing: RoutingTable
+        let routing: ClusterMap
         let directory: ClusterDirectory
         let ports: LoopPorts
         let routes: ClientRoutes

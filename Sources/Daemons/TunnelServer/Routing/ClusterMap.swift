@@ -8,8 +8,9 @@ import Synchronization
 import TunnelTransport
 import TunnelWire
 
-/// The inputs of `AddressRouter`, shared by all event loops: the Kubernetes view, the clients' claims and the tunnelled Nodes.
-final class RoutingTable: Sendable {
+/// Which machine has which address, as far as this server knows: from Kubernetes, the clients' claims, the pods' ranges and the
+/// node addresses. All event loops share it, and the egress selector, the pod network and the node network all route by it.
+final class ClusterMap: Sendable {
     private struct State {
         var claims = ClaimTable()
         var tunnelled: Set<String>
