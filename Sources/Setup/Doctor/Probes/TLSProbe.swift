@@ -72,7 +72,8 @@ private final class Handler: ChannelInboundHandler {
     private let timeout: Duration
     private let outcome: EventLoopPromise<TLSOutcome>
     /// The response to CONNECT so far; nil once TLS has begun.
-    private var response: String? = ""
+    private var response: ByteBuffer? = ByteBuffer()
+    private var parser = HTTPHead.Parser()
     private var timer: Scheduled<Void>?
 
     init(request: String?, tls: NIOSSLContext, timeout: Duration, outcome: EventLoopPromise<TLSOutcome>) {
@@ -94,18 +95,24 @@ private final class Handler: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard let response = self.response.map({ $0 + String(buffer: self.unwrapInboundIn(data)) }) else { return }
+        guard var response = self.response else { return }
+        response.writeImmutableBuffer(self.unwrapInboundIn(data))
         self.response = response
-        guard response.contains("\r\n\r\n") || response.utf8.count > ConnectRequestParser.longestHead else { return }
-        guard let line = response.prefixMatch(of: /HTTP\/1\.\d (\d{3}) ?(.*)/), let status = Int(line.1) else {
+        do {
+            if let head = try self.parser.read(from: &response) { self.judge(head.startLine, context) }
+        } catch {
             self.fail(context, "the answer is not HTTP")
-            return
         }
-        guard status == 200 else {
-            self.finish(context, .rejected(ConnectError(status, String(line.2))))
-            return
+    }
+
+    private func judge(_ statusLine: String, _ context: ChannelHandlerContext) {
+        switch HTTPHead.statusCode(in: statusLine) {
+        case nil: self.fail(context, "the answer is not HTTP")
+        case 200: self.startTLS(context)
+        case let status?:
+            let reason: String = statusLine.split(separator: " ", maxSplits: 2).dropFirst(2).joined()
+            self.finish(context, .rejected(ConnectError(status, reason)))
         }
-        self.startTLS(context)
     }
 
     private func startTLS(_ context: ChannelHandlerContext) {
