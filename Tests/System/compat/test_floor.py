@@ -1,11 +1,11 @@
 """A worker that is older than 0.8.0 stops the upgrade of a controller. If that is forced, it is refused, but not stranded."""
 
 import pytest
-from tunnelkit.commands import wait_for
+from tunnelkit.commands import attempt, wait_for
 from tunnelkit.hosts import transfer_from
 from tunnelkit.machines import Machine
 
-from support import releases
+from support import ROOT, releases
 from support.processes import new_world
 
 from .steps import install, running_programs
@@ -71,6 +71,14 @@ def output(result):
     return result.stdout + result.stderr
 
 
+def check_versions(machine):
+    """What the packages and the tarball's installer run before they replace a file. It knows only the usual socket."""
+    wrapper = machine.root / "gotunnelctl"
+    wrapper.write_text(f'#!/bin/sh\nexec {machine.programs / "gotunnelctl"} "$1" --socket {machine.admin.path}\n')
+    wrapper.chmod(0o755)
+    return attempt(ROOT / "packaging/check-versions", "--with", wrapper)
+
+
 def start_by_force(world, programs):
     """c1 has to be stopped."""
     install(world["c1"], programs)
@@ -106,6 +114,22 @@ def test_the_upgrade_stops_until_the_worker_is_upgraded(world, floor, programs):
         # The controller writes the worker's new version to its disk a moment later.
         wait_for("the upgrade goes through", lambda: world.must("c1", "upgrade"))
         assert running_programs(world["c1"]) == programs
+
+
+def test_an_installation_stops_for_an_old_worker_even_while_that_is_offline(world, programs):
+    assert check_versions(world["c1"]).returncode == 0
+    join(world, "w1")
+    world["w1"].stop()
+    wait_for("w1 is offline", lambda: not world["c1"].ctl("workers", "--filter", "w1")[0]["links"], LONGEST_WAIT)
+    refused = check_versions(world["c1"])
+    assert refused.returncode == 1 and REFUSAL in refused.stderr and "w2" not in refused.stderr, refused.stderr
+
+    world["c1"].stop()
+    assert check_versions(world["c1"]).returncode == 0
+    install(world["c1"], programs)
+    world["c1"].start()
+    # This server refuses w1 already, so a further upgrade takes nothing from it.
+    assert check_versions(world["c1"]).returncode == 0
 
 
 def test_a_refused_ephemeral_worker_is_kept_and_returns_after_its_own_upgrade(world, floor, programs):
