@@ -33,8 +33,7 @@ struct KubernetesSync: Sendable {
     func close(within limit: Double?) async { await self.writer.close(within: limit) }
 
     /// The map for these settings. Throws if the kubeconfig or the state file is invalid; writes nothing.
-    static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> ClusterMap
-    {
+    static func table(for settings: ServerSettings, _ configEnvironment: ConfigEnvironment, logger: Logger) throws -> ClusterMap {
         guard let kubernetes = settings.kubernetes, let watcher = try settings.kubernetesWatcher(in: configEnvironment) else {
             return ClusterMap(logger: logger)
         }

@@ -3,6 +3,7 @@ import ClusterRuntime
 import Daemon
 import Identity
 import NIOCore
+import ServerFiles
 import Settings
 import Support
 import TunnelTransport
