@@ -8,7 +8,6 @@ import subprocess
 from contextlib import suppress
 
 import pytest
-
 from tunnelkit.commands import TIMEOUT
 
 from support import ROOT

@@ -7,7 +7,6 @@ import re
 from dataclasses import replace
 
 import pytest
-
 from tunnelkit.hosts import KUBELET_PORT
 
 from . import rules
