@@ -39,12 +39,12 @@ import Testing
     }
 
     @Test func aControllerSaysWhichLANHostsItReaches() {
-        var machine = Machine.controller()
+        var machine = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1", peer: "203.0.113.12")
         machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049), lanHost("203.0.113.50", 22)]
         #expect(
             self.report(machine).status.lanHosts == [
-                .init(range: "10.0.0.50/32", ports: [2_049...2_049], routed: true),
-                .init(range: "203.0.113.50/32", ports: [22...22], routed: false),
+                .init(range: "10.0.0.50/32", ports: [2_049...2_049], routed: false),
+                .init(range: "203.0.113.50/32", ports: [22...22], routed: true),
             ])
     }
 
