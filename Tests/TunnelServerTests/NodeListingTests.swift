@@ -44,6 +44,15 @@ import Testing
         #expect(ListQuery(filter: "broken_route=true").page(of: listing.rows).rows.map(\.name) == ["w1", "revoked"])
     }
 
+    @Test func aRefusedVoterThatHasNeverLinkedIsToldToo() {
+        let refusal = "c3 runs 0.7.0: install 0.8.0 there first"
+        let rows = self.listing { status in
+            status.voters = ["c1", "c2", "c3"]
+            status.peers = [PeerStatus(name: "a:1", addr: "a:1", state: .unlinked, reason: refusal)]
+        }.rows
+        #expect(rows.filter { $0.findings.first?.text == refusal }.map(\.name) == ["c3"])
+    }
+
     @Test func anOutdatedMachineIsToldWhatToInstall() {
         var listing = self.listing { $0.peers = [PeerStatus(name: "c1", addr: "a:1", state: .dead, version: "gotunnel/0.6.0")] }
         listing.workers = [

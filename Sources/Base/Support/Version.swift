@@ -49,8 +49,15 @@ package enum Version {
 
     /// The same for a machine that is known to be too old by other means.
     package static func refusal(of name: String, describedAs version: String) -> String {
-        "\(name) runs \(version): install \(Self.oldestLinked) there first"
+        "\(name) runs \(version): \(Self.upgradeStep)"
     }
+
+    /// Whether a link has failed with such a text about that machine.
+    package static func isRefusal(_ reason: String, of name: String) -> Bool {
+        reason.hasPrefix("\(name) runs ") && reason.hasSuffix(Self.upgradeStep)
+    }
+
+    private static let upgradeStep: String = "install \(Self.oldestLinked) there first"
 
     /// Major, minor and patch.
     private static func numbers(of software: String) -> [UInt32]? {

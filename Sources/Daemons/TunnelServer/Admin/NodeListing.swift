@@ -76,7 +76,9 @@ struct NodeListing {
             row.findings += peer.findings ?? []
         } else if row.state != .restarting {
             let silence: String = peer.state == .left ? "its server has stopped" : "it does not answer \(self.status.name)"
-            row.findings.insert(Self.finding(peer.reason ?? silence), at: 0)
+            // A controller that is refused never links, so the dial's failure is listed under its address.
+            let refusal: String? = self.status.peers.compactMap(\.reason).first { Version.isRefusal($0, of: peer.name) }
+            row.findings.insert(Self.finding(refusal ?? peer.reason ?? silence), at: 0)
         }
         row.findings += (self.status.policyDifferences ?? []).filter { $0.server == peer.name }.map {
             Self.finding($0.description)

@@ -116,6 +116,11 @@ struct Leave: MachineCommand {
         return workers.filter { $0.links.filter(\.linked).map(\.server) == [existing.record?.name] }.map(\.name)
     }
 
+    /// A part of a client's status. A machine may leave even if its daemon is too old for the other commands.
+    private struct OwnProcess: Decodable {
+        let instance: String?
+    }
+
     /// Where processes other than this machine's daemon are linked from under its name; none if no server can tell.
     private static func otherUsers(of existing: Installation) async -> [String] {
         guard let name = existing.record?.name, let token = try? Token(existing.secret ?? ""),
@@ -123,11 +128,9 @@ struct Leave: MachineCommand {
                 name: name, credential: token, addresses: existing.knownAddresses)
         else { return [] }
         // A machine may leave while its daemon is down.
-        guard case .client(let status)? = try? await AdminClient(socket: existing.machine.adminSocket(of: .client)).status()
-        else {
-            return sessions.map(\.address)
-        }
-        return sessions.filter { $0.instance != status.instance }.map(\.address)
+        let body: [UInt8]? = try? await AdminClient(socket: existing.machine.adminSocket(of: .client)).raw("/v1/status")
+        guard let own: OwnProcess = body.flatMap({ try? AdminClient.decode($0) }) else { return sessions.map(\.address) }
+        return sessions.filter { $0.instance != own.instance }.map(\.address)
     }
 
     /// A worker may leave because its servers are gone, so their absence does not stop it.

@@ -63,6 +63,9 @@ package enum RemoteDiagnosis {
     }
 
     static func findings(ofOffline worker: WorkerRow, now: Timestamp) -> [Finding] {
+        if let refusal = worker.version.flatMap({ Version.refusal(of: worker.name, running: $0) }) {
+            return [Finding(.daemon, .fault, refusal)]
+        }
         guard let lastSeen = worker.lastSeen else {
             return [Finding(.daemon, .fault, "has never been linked", remedy: "run gotunnelctl doctor on \(worker.name)")]
         }

@@ -2,6 +2,7 @@ import Addresses
 import FoundationEssentials
 import Identity
 import Settings
+import StateFiles
 import Support
 
 /// What a machine already has of one daemon. Plans are pure functions of it.
@@ -81,9 +82,9 @@ package struct Installation: Sendable {
             }
             found.record = record
         }
-        found.configuration = try FileChanges.read(found.configurationPath)?.editedText()
+        found.configuration = try FileChanges.read(found.configurationPath).map(Self.text)
         for path in try DropIns.paths(of: found.configurationPath, in: SystemFiles()) {
-            found.dropIns[path] = try FileChanges.read(path)?.editedText()
+            found.dropIns[path] = try FileChanges.read(path).map(Self.text)
         }
         found.secret = try FileChanges.read(found.secretPath).map { $0.text.filter { !$0.isWhitespace } }
         if found.record?.proxy != nil {
@@ -209,4 +210,7 @@ package struct Installation: Sendable {
 extension Installation {
     /// Whether it was set up with `--kubernetes`.
     package var hasKubernetes: Bool { self.record?.kubernetes ?? false }
+
+    /// A machine must be able to leave whatever its files hold. The commands that load them report what is no text.
+    private static func text(of file: StateFile) -> String { (try? file.editedText()) ?? file.text }
 }
