@@ -6,6 +6,7 @@ from tunnelkit.hosts import transfer_from
 from tunnelkit.machines import Machine
 
 from support import ROOT, releases
+from support.doctor import command_line
 from support.processes import new_world
 
 from .steps import install, running_programs
@@ -88,7 +89,7 @@ def start_by_force(world, programs):
         w1.wait(f"{name} logs the refusal", lambda name=name: REFUSAL in world.children.log_path(name).read_text())
     w1.wait("nodes shows the refusal", lambda: REFUSAL in output(world.type("c1", "nodes")))
     assert w1.linked() == []
-    assert REFUSAL in output(world.type("c1", "doctor", "w1"))
+    assert REFUSAL in output(attempt(*command_line(world["c1"], "w1")))
     assert world["c1"].admin.counter('gotunnel_handshake_failures_total{reason="version"}', required=True) > 0
     w1.wait("w2 is admitted", lambda: world.reaches("w2", "c1"))
 
