@@ -293,8 +293,8 @@ let package = Package(
         library(
             "DaemonCommands", in: .programs,
             [
-                "AdminClient", "AdminModel", "Daemon", "ServerFiles", "Settings", "Support", "TLSProviders", "TunnelClient",
-                "TunnelServer", "TunnelWire", "ArgumentParser",
+                "AdminClient", "AdminModel", "Daemon", "Netlink", "NodeNetwork", "ServerFiles", "Settings", "Support",
+                "TLSProviders", "TunnelClient", "TunnelServer", "TunnelWire", "ArgumentParser",
             ]),
         program("gotunnel-client", in: .programs, ["DaemonCommands", "ArgumentParser"]),
         program("gotunnel-server", in: .programs, ["DaemonCommands", "ArgumentParser"]),

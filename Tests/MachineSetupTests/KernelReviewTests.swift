@@ -37,8 +37,6 @@ import Testing
     @Test func aMachineIsAskedOnlyForWhatItUses() {
         #expect(self.verdict(SetupRecord(name: "m1", addresses: [], kubernetes: false), lacking: .policyRouting) == "")
         #expect(self.verdict(self.record(nodes: false), lacking: .nftables, as: .server) == "")
-        #expect(self.verdict(self.record(), lacking: .redirect) == "")
-        #expect(self.verdict(self.record(), lacking: .redirect, as: .server).contains("nft_redir"))
     }
 
     @Test func anEarlierSetupAndAnotherRootAreOnlyWarned() {

@@ -32,7 +32,7 @@ import Testing
             self.machine.add("172.30.0.1", on: name)
             self.machine.route("0.0.0.0/0", via: "172.30.0.2", on: name)
         }
-        self.machine.input.learned.inheritedLANs = ["eth1"]
+        self.machine.containerBridges = ["eth1"]
         #expect(["docker0", "ovn0", "eth1"].map(self.role) == [.outside, .pods, .outside])
     }
 
@@ -61,7 +61,6 @@ import Testing
         controller.add("10.244.0.0", length: 32, on: "tunl0")
         controller.give(.outside, to: "eth*", "tun*")
         #expect(controller.plan.roles.entries.map(\.role) == [.outside, .pods])
-        #expect(controller.plan.roles.entries.map(\.ownNetwork) == [.nobody, .nobody])
     }
 
     @Test mutating func aContainerBridgeWithARouterIsClosedButInDoubt() {
@@ -70,13 +69,10 @@ import Testing
         #expect(self.machine.plan.roles.entries.map(\.likelyRole) == [.containers, nil])
     }
 
-    @Test func aControllersOwnNetworkIsPrivateAndNotOnItsPublicLine() {
-        var rented = Machine.controller(at: "203.0.113.11", gateway: "203.0.113.1")
-        rented.networks.addresses.insert(.init(ip("192.168.130.11"), subnet: cidr("192.168.128.0/17"), interface: 2))
-        rented.add("10.0.0.11", length: 32, on: "eth1")
-        rented.add("100.101.0.11", length: 32, on: "tailscale0")
-        #expect(rented.plan.roles.entries.map(\.ownNetwork) == [.nobody, .privateSources, .vpn])
-        #expect(Machine.controller(at: "100.64.0.11", gateway: "100.64.0.1").plan.roles.entries.map(\.ownNetwork) == [.nobody])
+    @Test mutating func aBridgeOfAnyNameIsForContainersIfItHasNothingElse() {
+        for name in ["hassio", "vmbr1"] { self.machine.add("172.30.0.1", on: name) }
+        self.machine.containerBridges = ["hassio"]
+        #expect(["hassio", "vmbr1"].map(self.role) == [.containers, .outside])
     }
 
     @Test mutating func anUnknownCNIShowsByItsRangeAndItsOverlay() {
@@ -127,34 +123,6 @@ import Testing
         #expect(ports() == [])
         self.machine.addVXLAN("vxlan.calico", port: 4_789)
         #expect(ports() == [4_789])
-    }
-
-    private func inherited() -> [String] {
-        var input = self.machine.input
-        input.learned.inheritedLANs = nil
-        return InheritedLANs.select(input, [self.machine.facts()]) { address in
-            self.machine.routes.filter { $0.destination.contains(address) }.max { $0.destination.length < $1.destination.length }?
-                .interfaces.first
-        }
-    }
-
-    @Test mutating func anUpgradeKeepsWhatWasOpenAndOpensNothingElse() {
-        self.machine.add("192.168.7.1", on: "eth1")
-        self.machine.add("10.8.0.2", on: "wg0")
-        self.machine.add("172.17.0.1", on: "docker0")
-        #expect(self.inherited() == ["eth1", "wg0"])
-        self.machine.dial("10.8.0.1:17000")
-        #expect(self.inherited() == ["eth1"])
-    }
-
-    @Test mutating func theLineOfADialledWorkerIsNotInherited() {
-        self.machine.add("192.168.7.1", on: "eth1")
-        self.machine.add("192.0.2.7", length: 32, on: "ppp0")
-        self.machine.route("198.51.100.0/24", on: "ppp0")
-        self.machine.input.links = .init(callers: [ip("198.51.100.11")], hasOtherWay: true)
-        #expect(self.inherited() == ["eth1"])
-        self.machine.input.links.callers = [ip("192.168.7.2")]
-        #expect(self.inherited().contains("eth1"), "a reverse proxy stands in that LAN")
     }
 
     @Test mutating func theAdviceForUnencryptedPacketsDoesNotOfferOutsideAsARemedy() {

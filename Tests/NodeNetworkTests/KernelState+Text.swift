@@ -40,7 +40,7 @@ extension RoutingRule {
         let words: [String?] = [
             "rule \(self.priority):", self.isInverted ? "not" : nil, self.source.map { "from \($0)" },
             self.destination.map { "to \($0)" },
-            self.mask == 0 ? nil : "fwmark \(hex(self.mark))/\(hex(self.mask))", self.isForOwnPackets ? "iif lo" : nil,
+            self.mask == 0 ? nil : "fwmark \(hex(self.mark))/\(hex(self.mask))", self.inputInterface.map { "iif \($0)" },
             self.transport.map { "\($0)" }, self.sourcePorts.map { "sport \(span($0))" },
             self.destinationPorts.map { "dport \(span($0))" }, action,
         ]
@@ -76,11 +76,15 @@ extension Statement {
         case .family(let family): return "\(family)"
         case .transport(let transport): return "\(transport)"
         case .reject: return name
-        case .destinationPort(let ports), .originalDestinationPort(let ports): return "\(name) \(span(ports))"
+        case .destinationPort(let ports), .originalDestinationPort(let ports), .sourcePort(let ports):
+            return "\(name) \(span(ports))"
         case .inputInterface(let text), .otherInputInterface(let text), .outputInterface(let text), .goto(let text),
             .jump(let text), .sourceRouted(let text):
             return "\(name) \(text)"
-        case .mark(let mark), .socketMark(let mark), .setMark(let mark), .mergeMark(let mark, _): return "\(name) \(hex(mark))"
+        case .mark(let mark), .socketMark(let mark), .setMark(let mark), .addMark(let mark), .answerToMarked(let mark),
+            .setConnectionMark(let mark),
+            .mergeMark(let mark, _):
+            return "\(name) \(hex(mark))"
         case .markBits(let bits, let mask): return "mark \(hex(bits & mask))/\(hex(mask))"
         case .keepDestination(let family): return "\(name) \(family)"
         default: return self.set.map { "\(name) @\($0.name)" } ?? "\(self)"

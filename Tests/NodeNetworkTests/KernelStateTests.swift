@@ -2,6 +2,7 @@ import Addresses
 import Foundation
 import Settings
 import Testing
+import TunnelWire
 
 @testable import Netlink
 @testable import NodeNetwork
@@ -10,7 +11,7 @@ import Testing
 @Suite struct KernelStateTests {
     enum Example: String, CaseIterable {
         case plainWorker = "plain-worker"
-        /// It has a public Node, one LAN host and no default route.
+        /// It has two public Nodes, of which one has told its programs, one LAN host and no default route.
         case crowdedWorker = "crowded-worker"
         /// It also has a proxy and a route of its own in a listed range, and a Node announces another address.
         case dualStackWorker = "dual-stack-worker-with-cilium"
@@ -20,9 +21,12 @@ import Testing
         var machine: Machine {
             var machine = Machine()
             switch self {
-            case .plainWorker: break
+            case .plainWorker:
+                machine.add("10.244.1.1", on: "cni0")
+                machine.input.learned.podCIDRs = [cidr("10.244.1.0/24")]
             case .crowdedWorker:
-                machine.assignment.nonWorkers.append(ip("203.0.113.12"))
+                machine.assignment.nonWorkers.append(contentsOf: [ip("203.0.113.12"), ip("203.0.113.21")])
+                machine.assignment.programs = [ip("203.0.113.12"): ProgramPorts(tcp: [22...22])]
                 machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
                 machine.routes.removeAll { $0.destination.isDefault }
                 machine.defaultRoute = .missing
@@ -40,6 +44,7 @@ import Testing
                 machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]
             }
             machine.assignment.opensPodPorts = true
+            machine.assignment.serviceRanges = [cidr("10.96.0.0/24")]
             return machine
         }
     }
@@ -58,7 +63,8 @@ import Testing
     @Test(arguments: Example.allCases) func aDestinationHasOneRouteIntoTheDevice(example: Example) {
         let state = example.machine.state
         for case let family? in [state.ipv4, state.ipv6] {
-            let routes = family.routing.routes.filter { $0.table != Route.mainTable && $0.interface == nil }
+            let tables = [Route.mainTable, family.plan.tables.datagrams]
+            let routes = family.routing.routes.filter { !tables.contains($0.table) && $0.interface == nil }
             #expect(Set(routes.map(\.destination)).count == routes.count)
         }
     }

@@ -36,7 +36,9 @@ struct Machine {
     var routes: [MachineFacts.OwnRoute] = []
     var defaultRoute = MachineFacts.DefaultRoute.present
     var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
+    var linksByVPN = false
     var tunnelDevices: [MachineFacts.TunnelDevice] = []
+    var containerBridges: [String] = []
     var ciliumPodRanges: [CIDR] = []
     var connectivity = MachineFacts.Connectivity.online
     var priorities = RulePriorities()
@@ -110,10 +112,11 @@ struct Machine {
         MachineFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             routerInterfaces: Set(self.routes.filter(\.destination.isDefault).flatMap(\.interfaces)).sorted(),
-            tunnelDevices: self.tunnelDevices,
+            tunnelDevices: self.tunnelDevices, containerBridges: self.containerBridges,
             ciliumPodRanges: self.ciliumPodRanges.filter { AddressFamily($0.network) == family },
             routes: self.routes.filter { AddressFamily($0.destination.network) == family }, defaultRoute: self.defaultRoute,
-            linksByDefaultRoute: self.linksByDefaultRoute, connectivity: self.connectivity,
+            defaultSource: self.networks.addresses.first { $0.interface == 2 }?.address,
+            linksByDefaultRoute: self.linksByDefaultRoute, linksByVPN: self.linksByVPN, connectivity: self.connectivity,
             otherRules: .init(
                 priorities: self.priorities, overlaySources: [], overlayInterfaces: [], rivalForLinkMark: nil,
                 hasRivalForDeviceMark: false))

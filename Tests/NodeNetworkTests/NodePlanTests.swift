@@ -3,6 +3,7 @@ import Foundation
 import Settings
 import Support
 import Testing
+import TunnelWire
 
 @testable import Netlink
 @testable import NodeNetwork
@@ -149,11 +150,14 @@ import Testing
             table: 254, length: 0, interfaces: ["eth0"], gateways: [ip("192.168.1.1")])
         worker.learned.callers = [ip("10.0.0.11"), ip("fd00::11")]
         worker.learned.podCIDRs = [cidr("10.244.1.0/24"), cidr("fd00:244:1::/64")]
-        worker.learned.inheritedLANs = ["eth1"]
+        worker.learned.hasLinkedByVPN = true
+        worker.learned.neighbours = [ip("10.0.0.11")]
+        worker.assignment.programs = [ip("10.0.0.11"): ProgramPorts(tcp: [22...22], udp: [1...65_535])]
+        worker.assignment.serviceRanges = [cidr("10.96.0.0/24"), cidr("fd00:96::/120")]
         var controller = NodeAssignmentFile.Contents(assignment: Machine.controller().assignment)
         controller.assignment.kind = .controller(.init(aliases: [ip("203.0.113.11")], peerAliases: [ip("203.0.113.12")]))
         controller.learned.neighbours = [ip("10.0.0.12")]
-        controller.learned.podPorts = [6_379]
+        controller.learned.programs = ProgramPorts(tcp: [22...22, 80...81])
         let ordinary = NodeAssignmentFile.Contents(assignment: Machine.ordinaryNode.assignment)
         for (contents, role) in [(worker, Role.client), (controller, .server), (ordinary, .client)] {
             try file.save(contents)
@@ -165,9 +169,8 @@ import Testing
         #expect(
             first.assignment
                 == .init(.worker(portsByNode: [:]), address: assignment.address, ranges: assignment.ranges, nonWorkers: []))
-        #expect(first.learned.inheritedLANs == nil, "the migration is due")
         try file.save(first)
-        #expect(file.load(as: .client) == first, "and stays due until the worker has linked")
+        #expect(try String(contentsOfFile: file.path, encoding: .utf8).contains(#""inheritedLANs":[]"#), "for a rollback")
         try text.dropLast().write(toFile: file.path, atomically: false, encoding: .utf8)
         #expect(file.load(as: .client) == nil && file.exists)
     }

@@ -1,5 +1,4 @@
 import Addresses
-import Support
 import Testing
 
 @testable import Netlink
@@ -45,31 +44,6 @@ import Testing
     @Test func theListIsBounded() {
         #expect(
             PodPorts.select(from: (1...1_000).map { self.socket(.tcp, $0) }, at: [], pods: [Self.pod]).count == PodPorts.limit)
-    }
-
-    private func second(_ count: Int) -> Instant { Instant(nanoseconds: 0) + .seconds(count) }
-
-    @Test func aPortStaysListedForADayWithoutItsPod() {
-        var listed = ListedPodPorts(stored: [5_432], now: self.second(0))
-        listed.update(listening: [6_379], taken: [], now: self.second(100))
-        listed.update(listening: [], taken: [], now: self.second(86_399))
-        #expect(listed.numbers == [5_432, 6_379])
-        listed.update(listening: [], taken: [], now: self.second(86_400))
-        #expect(listed.numbers == [6_379])
-    }
-
-    @Test func aPortGoesBackToTheMachineOnlyIfThatKeepsIt() {
-        var listed = ListedPodPorts(stored: [5_432, 6_379], now: self.second(0))
-        listed.update(listening: [], taken: [5_432, 6_379], now: self.second(1))
-        listed.update(listening: [], taken: [5_432], now: self.second(3))
-        listed.update(listening: [], taken: [5_432, 6_379], now: self.second(11))
-        #expect(listed.numbers == [6_379])
-    }
-
-    @Test func aSilentPortNeverDisplacesOneThatListens() {
-        var listed = ListedPodPorts(stored: Array(1...PodPorts.limit), now: self.second(0))
-        listed.update(listening: [9_100], taken: [], now: self.second(1))
-        #expect(listed.numbers.count == PodPorts.limit && listed.numbers.contains(9_100))
     }
 
     @Test(arguments: [

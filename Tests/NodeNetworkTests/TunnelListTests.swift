@@ -10,19 +10,6 @@ import Testing
 
     private func lanEntry() throws -> TunnelList.Entry { try #require(self.machine.list.entries.first { $0.lanHost != nil }) }
 
-    @Test(
-        arguments: [
-            ("10.0.0.11", nil, "203.0.113.11", true), ("10.0.0.11", "10.0.0.0/8", "203.0.113.11", false),
-            ("10.0.0.11", nil, "10.0.0.11", false), ("203.0.113.1", nil, "203.0.113.11", false),
-        ] as [(String, String?, String, Bool)])
-    mutating func everyPortEntersOnlyForANodeThatWasOutOfReach(node: String, route: String?, link: String, entersWhole: Bool) {
-        self.machine.assignment.nonWorkers = [ip(node)]
-        self.machine.dial("\(link):17000")
-        if let route { self.machine.route(route, via: "192.168.1.2") }
-        #expect(self.machine.destinations(in: 17_002).contains("\(node)/32") == entersWhole)
-        #expect(self.machine.list.ranges(.allNodes) == [cidr(node)])
-    }
-
     @Test mutating func aWorkerNeverSteersItsOwnAddressOrGateway() {
         self.machine.assignment.nonWorkers += ["192.168.1.1", "192.168.1.10", "192.168.1.77"].map(ip)
         #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "192.168.1.77"].map(cidr))
@@ -102,7 +89,7 @@ import Testing
         self.machine.routes += ["10.0.0.0/8", "198.51.100.0/24"].map {
             .init(destination: cidr($0), interfaces: [], gateways: [])
         }
-        #expect(self.machine.list.ranges(.unreachableNodes) == ["10.0.0.11", "198.51.100.7"].map(cidr))
+        #expect(self.machine.list.ranges(.wholeNodes) == ["10.0.0.11", "198.51.100.7"].map(cidr))
     }
 
     @Test mutating func aLinkIsExemptByAddressAndPortTogether() {
@@ -122,24 +109,16 @@ import Testing
         #expect(output?.rules.first?.last == .goto("no_route"))
     }
 
-    @Test mutating func thePodsQueriesEnterOnlyIfANodeAdmitsDNS() {
-        #expect(self.machine.list.exemptions == [.init(target: .dns, senders: .all)])
-        var listening = self.machine
-        listening.assignment.kind = .worker(portsByNode: [ip("10.0.0.11"): [PortRange(53...53)]])
-        self.machine.assignment.clusterPorts = [PortRange(1...1_023)]
-        for machine in [listening, self.machine] { #expect(machine.list.exemptions == [.init(target: .dns, senders: .machine)]) }
-    }
-
     @Test mutating func aFlowIsForgottenIfItsSourceBelongsToTheOtherWay() {
         self.machine.assignment.lanHosts = [lanHost("10.5.0.0/23", 514)]
         self.machine.route("10.5.1.0/24", via: "192.168.1.2")
         let isStale = self.machine.list.isStale(ownAddresses: [ip("198.19.0.1")])
-        func flow(_ source: String, _ destination: String, port: Int = 514, isAnswered: Bool = false) -> Bool {
-            isStale(.init(destination: ip(destination), port: port, source: ip(source), isAnswered: isAnswered))
+        func flow(_ source: String, _ destination: String, port: Int = 514) -> Bool {
+            isStale(.init(destination: ip(destination), port: port, source: ip(source)))
         }
         #expect(flow("192.168.1.10", "10.5.0.7") && flow("198.19.0.1", "10.5.1.7"))
         #expect(!flow("198.19.0.1", "10.5.0.7") && !flow("192.168.1.10", "10.5.1.7"))
-        #expect(!flow("192.168.1.10", "10.5.0.7", port: 515) && !flow("192.168.1.10", "10.5.0.7", isAnswered: true))
+        #expect(!flow("192.168.1.10", "10.5.0.7", port: 515))
         #expect(!flow("198.19.0.1", "10.9.0.7"), "as a new flow, that to a former entry would leave unencrypted")
     }
 

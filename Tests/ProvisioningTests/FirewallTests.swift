@@ -32,12 +32,13 @@ import Testing
 
     @Test func onlyAServerForwardsIntoTheDevice() throws {
         func added(_ role: Role, prefix: String = "ufw") throws -> [Substring] {
-            try self.ufw.editing(self.rules, for: FirewallNeeds(nodeNetwork: role), prefix: prefix).split(separator: "\n")
+            try self.ufw.editing(self.rules.replacing("ufw", with: prefix), for: FirewallNeeds(nodeNetwork: role), prefix: prefix)
+                .split(separator: "\n")
                 .filter { $0.contains("gotunnel0") }
         }
         let inbound: [Substring] = ["-A ufw-before-input -i gotunnel0 -j ACCEPT", "-A ufw-before-forward -i gotunnel0 -j ACCEPT"]
         #expect(try added(.client) == inbound && added(.server) == inbound + ["-A ufw-before-forward -o gotunnel0 -j ACCEPT"])
-        #expect(try added(.server, prefix: "ufw6").isEmpty)
+        #expect(try added(.server, prefix: "ufw6") == added(.server, prefix: "ufw").map { $0.replacing("ufw-", with: "ufw6-") })
         let documents = { (role: Role) in Firewalld(role).documents(for: FirewallNeeds(nodeNetwork: role)) }
         #expect(Array(documents(.client).keys) == ["/etc/firewalld/zones/gotunnel0-client.xml"])
         #expect(documents(.server).values.contains { $0.contains("<egress-zone name=\"gotunnel0-server\"/>") })

@@ -37,6 +37,19 @@ import TunnelWire
         #expect(ports(second: .init()) == [["22"], [], ["22"]])
     }
 
+    @Test func programsAndServicesStayUntilAServerSaysOtherwise() {
+        func merge(_ details: NodeNetworkInfo.Details, into current: NodeAssignment?) -> NodeAssignment? {
+            NodeReports.merge([NodeNetworkInfo(address: Self.first, nonWorkers: [Self.node], details: details)], into: current)
+        }
+        let ssh = ProgramPorts(tcp: [22...22])
+        let told = merge(.init(serviceRanges: ["10.96.0.0/24"], programs: [Self.node: ssh, 0x0A00_0009: ssh]), into: nil)
+        let silent = merge(.init(), into: told)
+        #expect(silent?.programs == [Self.node.ip: ssh] && silent?.serviceRanges.map(\.description) == ["10.96.0.0/24"])
+        #expect(merge(.init(programs: [Self.node: ProgramPorts()]), into: silent)?.programs == [Self.node.ip: ProgramPorts()])
+        let rolledBack = NodeNetworkInfo(address: Self.first, nonWorkers: [Self.node], own: [Self.node], details: .init())
+        #expect(NodeReports.merge([rolledBack], into: told)?.programs == [:])
+    }
+
     @Test func aControllersPortsStayUntilItsOwnServerSaysOtherwise() {
         func info(own: NodeAddress, ports: [ClosedRange<UInt16>]) -> NodeNetworkInfo {
             NodeNetworkInfo(

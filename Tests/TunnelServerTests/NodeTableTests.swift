@@ -184,6 +184,20 @@ import TunnelWire
         #expect(announced.map { "\($0) \($1)" }.sorted() == ["198.51.100.7 198.19.0.1", "203.0.113.1 10.0.0.1"])
     }
 
+    @Test mutating func aWorkerClosesOnlyAnIPv6AddressThatNoOtherNodeHas() throws {
+        let nodes = [
+            ("c1", "10.0.0.1", "2001:db8::1"), ("w1", "198.19.0.1", "2001:db8:7::5"), ("w2", "198.19.0.2", "2001:db8::1"),
+            ("old", "10.9.0.1", "fd6b:3e91:c427::a09:1"), ("raspberrypi", "192.168.1.10", "2001:db8:8::10"),
+        ]
+        self.input.nodes = try nodes.map { name, address, announced in
+            var node = try Self.node(name, address, isControlPlane: name == "c1")
+            node.flannelIPv6Address = try Self.address(announced)
+            return node
+        }
+        self.input.strayNodes = [try Self.address("192.168.1.10"): "w2"]
+        #expect(NodeTable(self.input).info.details?.closedOverlays == ["192.168.1.10", "2001:db8:7::5", "2001:db8:8::10"])
+    }
+
     @Test mutating func theControllersStayOnAListThatIsFull() throws {
         self.input.nodes = (0..<5_100).map {
             Node(name: "n\($0)", addresses: [.address(IPAddress(ipv4: 0x0900_0000 + UInt32($0)))])

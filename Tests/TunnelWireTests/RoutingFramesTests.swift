@@ -48,6 +48,18 @@ import TunnelWire
                 .nodeNetwork(NodeNetworkInfo(details: .init(missesLANHosts: true, announced: [4: 5]))), 0xB1,
                 "00000000 02 00 0000 0000 0000 0000 0000 0000 60 0001 00000004 00000005"
             ),
+            (
+                .nodeNetwork(NodeNetworkInfo(details: .init(serviceRanges: ["a"], programs: [4: ProgramPorts(tcp: [22...23])]))),
+                0xB1, "00000000 02 00 0000 0000 0000 0000 0000 0000 00 0001 0161 01 00000004 0001 00160017 0000"
+            ),
+            (
+                .nodeNetwork(NodeNetworkInfo(details: .init(closedOverlays: ["a"]))), 0xB1,
+                "00000000 02 00 0000 0000 0000 0000 0000 0000 00 0000 00 0001 0161"
+            ),
+            (
+                .routes(RouteClaims(isNode: true, device: .init(address: 1, programs: ProgramPorts(udp: [53...53])))), 0x98,
+                "05 0000 00000001 00 0000 0001 00350035"
+            ),
             (.routes(RouteClaims(isNode: true, destinations: ["w1"])), 0x98, "01 0001 02 7731"),
             (
                 .node(NodeInfo(apiserver: [PeerAddress(host: "a", port: 443)], podCIDRs: ["b"])), 0x99,

@@ -7,7 +7,7 @@ package struct NodeNetworkProblem: Codable, Sendable, Equatable {
         case notCarried = "not_carried"
         /// Nodes cannot be reached until the operator acts.
         case outOfReach = "out_of_reach"
-        /// An interface has inherited its role, or cannot have the one that the file states.
+        /// An interface cannot have the role that the file states.
         case interfaceRole = "interface_role"
         /// This controller has no private route to an entry of `lan_hosts`.
         case distantLANHost = "distant_lan_host"

@@ -15,20 +15,10 @@ package struct BoundSocket: Sendable, Equatable {
         self.cgroup = cgroup
     }
 
-    private static let states: [(Statement.Transport, SocketEntry.State)] = [(.tcp, .listening), (.udp, .unconnected)]
-
-    package static func all() throws(KernelError) -> [BoundSocket] {
-        var found: [BoundSocket] = []
-        for (transport, state) in Self.states {
-            do {
-                found += try SocketEntry.all(transport, in: [state]).map {
-                    BoundSocket(transport, $0.local.address, port: $0.local.port, cgroup: $0.cgroup)
-                }
-            } catch {
-                // Each protocol needs a part of the kernel, and that of the Raspberry Pi 5 lacks INET_UDP_DIAG.
-                if transport == .tcp { throw error }
-            }
+    /// Each protocol needs a part of the kernel, and that of the Raspberry Pi 5 lacks INET_UDP_DIAG.
+    package static func all(_ transport: Statement.Transport) throws(KernelError) -> [BoundSocket] {
+        try SocketEntry.all(transport, in: [transport == .tcp ? .listening : .unconnected]).map {
+            BoundSocket(transport, $0.local.address, port: $0.local.port, cgroup: $0.cgroup)
         }
-        return found
     }
 }

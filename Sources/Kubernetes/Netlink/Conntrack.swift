@@ -11,11 +11,8 @@ package enum Conntrack {
         package var port: Int
         /// The source that it has after NAT.
         package var source: IPAddress
-        package var isAnswered: Bool
     }
 
-    /// `IPS_SEEN_REPLY`, from <linux/netfilter/nf_conntrack_common.h>.
-    private static let seenReply: UInt32 = 0x2
     /// `CTA_FILTER_FLAG_CTA_PROTO_NUM`, which no header exports.
     private static let filtersByTransport: UInt32 = 1 << 3
 
@@ -53,10 +50,7 @@ package enum Conntrack {
             let entry = NetlinkAttributes(body.dropFirst(4))
             guard let original = entry[CTA_TUPLE_ORIG], let reply = Tuple(entry[CTA_TUPLE_REPLY], family), reply.transport == udp
             else { return }
-            let status: UInt32 = entry[CTA_STATUS]?.integer(UInt32.self).bigEndian ?? 0
-            let flow = DatagramFlow(
-                destination: reply.source, port: reply.sourcePort, source: reply.destination,
-                isAnswered: status & Self.seenReply != 0)
+            let flow = DatagramFlow(destination: reply.source, port: reply.sourcePort, source: reply.destination)
             if isStale(flow) { stale.append(.init(Int(CTA_TUPLE_ORIG.rawValue) | Int(NLA_F_NESTED), Array(original))) }
         }
         for tuple in stale {

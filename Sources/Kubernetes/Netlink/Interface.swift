@@ -23,6 +23,10 @@ package struct Interface: Sendable {
     package let tunnelPort: Int?
     /// The ID of the network namespace that has its peer or parent, if that is another.
     private let linkedNamespace: Int32?
+    /// The index of its peer or parent.
+    private let link: UInt32?
+    /// The index of the bridge or bond of which it is a port.
+    package let master: UInt32?
     package let isUp: Bool
     package let hasCarrier: Bool
     private let sysctls: [UInt8]
@@ -56,6 +60,17 @@ package struct Interface: Sendable {
         return NetlinkAttributes(answer?.body.dropFirst(4))[NETNSA_NSID].map { linked.contains($0.integer(Int32.self)) } ?? false
     }
 
+    /// The bridges whose ports are all veths of containers. A veth whose peer is a port itself, as in Proxmox's firewall, may lead
+    /// anywhere.
+    package static func containerBridges(among interfaces: [Interface]) -> [Interface] {
+        let ports: [UInt32?: [Interface]] = Dictionary(grouping: interfaces.filter { $0.master != nil }, by: \.master)
+        let enslaved = Set<UInt32?>(ports.values.joined().map(\.index))
+        return interfaces.filter { bridge in
+            guard bridge.kind == "bridge", let own = ports[bridge.index] else { return false }
+            return own.allSatisfy { $0.kind == "veth" && ($0.linkedNamespace != nil || !enslaved.contains($0.link)) }
+        }
+    }
+
     init(_ body: ArraySlice<UInt8>) {
         let attributes = NetlinkAttributes(body.dropFirst(Self.headerLength))
         let kind = NetlinkAttributes(attributes[IFLA_LINKINFO])
@@ -63,6 +78,8 @@ package struct Interface: Sendable {
         self.index = body.dropFirst(4).integer(UInt32.self)
         self.mtu = Int(attributes[IFLA_MTU]?.integer(UInt32.self) ?? 0)
         self.linkedNamespace = attributes[IFLA_LINK_NETNSID]?.integer(Int32.self)
+        self.link = attributes[IFLA_LINK]?.integer(UInt32.self)
+        self.master = attributes[IFLA_MASTER]?.integer(UInt32.self)
         self.isUp = body.dropFirst(8).integer(UInt32.self) & 1 != 0
         let dropsOffset: Int = MemoryLayout<rtnl_link_stats64>.offset(of: \.tx_dropped) ?? 0
         self.sendDrops = Int(clamping: attributes[IFLA_STATS64]?.dropFirst(dropsOffset).integer(UInt64.self) ?? 0)

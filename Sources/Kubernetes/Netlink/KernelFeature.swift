@@ -6,13 +6,13 @@ import Glibc
 /// that it lists may be gone.
 package enum KernelFeature: Sendable, CaseIterable, CustomStringConvertible {
     case policyRouting, ipv6PolicyRouting, tun
-    case nftables, conntrack, counter, natChains, nat, masquerade, redirect, reject, socket, tproxy
+    case nftables, conntrack, counter, natChains, nat, masquerade, reject, socket, tproxy
 
     /// What interception and the pod network need.
     package static let interception: [KernelFeature] = [.policyRouting, .nftables, .conntrack, .counter] + Self.diversion
     /// The part of that which the node network can do without.
     package static let diversion: [KernelFeature] = [.socket, .tproxy]
-    /// What every machine of the node network needs. A controller needs `redirect` too.
+    /// What every machine of the node network needs.
     package static let nodeNetwork: [KernelFeature] = [
         .policyRouting, .tun, .nftables, .conntrack, .counter, .natChains, .nat, .masquerade, .reject,
     ]
@@ -34,7 +34,6 @@ package enum KernelFeature: Sendable, CaseIterable, CustomStringConvertible {
         case .natChains: ("nft_chain_nat", "NFT_NAT")
         case .nat: ("nft_nat", "NFT_NAT")
         case .masquerade: ("nft_masq", "NFT_MASQ")
-        case .redirect: ("nft_redir", "NFT_REDIR")
         case .reject: ("nft_reject_inet", "NFT_REJECT_INET")
         case .socket: ("nft_socket", "NFT_SOCKET")
         case .tproxy: ("nft_tproxy", "NFT_TPROXY")
@@ -58,7 +57,6 @@ package enum KernelFeature: Sendable, CaseIterable, CustomStringConvertible {
         case .natChains: Self.refuses([], kind: .nat)
         case .nat: Self.refuses([.sourceNAT(.loopback)], kind: .nat, hook: .postrouting)
         case .masquerade: Self.refuses([.masquerade], kind: .nat, hook: .postrouting)
-        case .redirect: Self.refuses([.redirect], kind: .nat)
         case .reject: Self.refuses([.reject(.udp)], hook: .input)
         case .socket: Self.refuses([.transparentSocket])
         case .tproxy: Self.refuses([.transport(.tcp), .tproxy(.ipv4, port: 1)])
@@ -69,7 +67,7 @@ package enum KernelFeature: Sendable, CaseIterable, CustomStringConvertible {
         switch self {
         case .policyRouting, .ipv6PolicyRouting, .tun, .nftables: []
         case .conntrack, .counter, .natChains, .reject, .socket, .tproxy: [.nftables]
-        case .nat, .masquerade, .redirect: [.nftables, .natChains]
+        case .nat, .masquerade: [.nftables, .natChains]
         }
     }
 

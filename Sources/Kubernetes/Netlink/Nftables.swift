@@ -22,8 +22,7 @@ package enum Nftables {
     package static func install(_ ruleset: Ruleset) throws(KernelError) {
         // Closing a socket waits until the kernel has freed what was deleted, so the transactions share one.
         let socket = try NetlinkSocket(NETLINK_NETFILTER)
-        var hasRules: Bool = false
-        try socket.dump(.nftables(NFT_MSG_GETRULE, of: ruleset.table)) { _ in hasRules = true }
+        let hasRules: Bool = try Self.hasRules(in: ruleset.table, socket)
         for messages in ruleset.replacement(tableHasRules: hasRules) { try Self.transact(messages, commits: true, on: socket) }
     }
 
@@ -35,6 +34,16 @@ package enum Nftables {
     package static func remove(table: String) throws(KernelError) {
         let messages: [NetlinkMessage] = [table, Ruleset.standIn(for: table)].flatMap(Ruleset.removal)
         try Self.transact(messages, commits: true, on: NetlinkSocket(NETLINK_NETFILTER))
+    }
+
+    package static func hasRules(in table: String) throws(KernelError) -> Bool {
+        try Self.hasRules(in: table, NetlinkSocket(NETLINK_NETFILTER))
+    }
+
+    private static func hasRules(in table: String, _ socket: borrowing NetlinkSocket) throws(KernelError) -> Bool {
+        var hasRules: Bool = false
+        try socket.dump(.nftables(NFT_MSG_GETRULE, of: table)) { _ in hasRules = true }
+        return hasRules
     }
 
     package static func listing(of ruleset: Ruleset) throws(KernelError) -> Listing {

@@ -20,8 +20,8 @@ package struct Route: Hashable, Sendable {
     var isOnLink: Bool = false
     /// The interfaces of all next hops; empty unless it sends packets out. Only in a route that was read.
     package internal(set) var exits: [UInt32] = []
-    /// Whether it has the type `unreachable`, `prohibit` or `blackhole`. Only in a route that was read.
-    package internal(set) var isUnreachable: Bool = false
+    /// Whether it has the type `unreachable`, `prohibit` or `blackhole`. A new route gets the first.
+    package var isUnreachable: Bool = false
     /// Whether it comes from an IPv6 router advertisement. Only in a route that was read.
     package internal(set) var isAdvertised: Bool = false
 
@@ -50,7 +50,8 @@ package struct Route: Hashable, Sendable {
         let header: [UInt8] = [
             AddressFamily(self.destination.network).code, UInt8(self.destination.length), 0, 0, 0,
             UInt8(type == RTM_NEWROUTE ? RTPROT_KERNEL : RTPROT_UNSPEC),
-            UInt8(scope.rawValue), UInt8(self.isLocal ? RTN_LOCAL : RTN_UNICAST), 0, 0, 0, 0,
+            UInt8(scope.rawValue), UInt8(self.isLocal ? RTN_LOCAL : self.isUnreachable ? RTN_UNREACHABLE : RTN_UNICAST), 0, 0, 0,
+            0,
         ]
         let attributes: [NetlinkAttribute?] = [
             .init(RTA_DST, self.destination.network.bytes), .init(RTA_TABLE, .host(self.table)),
@@ -64,7 +65,7 @@ package struct Route: Hashable, Sendable {
     /// With a default route of the scope `link`, the kernel would take any other route's gateway for a neighbour there.
     private var scope: rt_scope_t {
         if self.isLocal { return RT_SCOPE_HOST }
-        return self.gateways.isEmpty && self.destination.length > 0 ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
+        return self.gateways.isEmpty && self.destination.length > 0 && !self.isUnreachable ? RT_SCOPE_LINK : RT_SCOPE_UNIVERSE
     }
 
     /// A route that was read, as it was added: without what the kernel derives, also from a nexthop object.

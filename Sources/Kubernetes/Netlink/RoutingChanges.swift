@@ -1,11 +1,10 @@
 import CNetlink
-import Dispatch
 import Support
 import Synchronization
 
 /// Tells when the machine's addresses, routes or routing rules have to be read again. Their tables can be large.
 package final class RoutingChanges: Sendable {
-    /// For what the kernel does not announce here, such as a flush of nftables.
+    /// For what the kernel does not announce here, such as a deleted rule of nftables.
     package static let checkInterval: Duration = .milliseconds(1_500)
 
     private let socket: NetlinkSocket
@@ -51,16 +50,9 @@ package final class RoutingChanges: Sendable {
     }
 
     private func follow(_ onChange: () -> Void) async {
-        let events = AsyncStream.makeStream(of: Int.self, bufferingPolicy: .bufferingNewest(1))
-        let source = DispatchSource.makeReadSource(fileDescriptor: self.socket.descriptor)
-        source.setEventHandler { events.continuation.yield(self.generation) }
-        // The socket must stay open until the source has let go of it.
-        source.setCancelHandler { withExtendedLifetime(self) {} }
-        source.activate()
-        defer { source.cancel() }
-        for await _ in events.stream {
-            onChange()
-            await Task.pause(for: Self.pause)
+        await Readiness.follow(self.socket.descriptor, pausing: Self.pause, onChange) {
+            _ = self.generation
+            return true
         }
     }
 

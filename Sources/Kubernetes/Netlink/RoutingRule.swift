@@ -25,8 +25,8 @@ package struct RoutingRule: Hashable, Sendable {
     package var transport: Statement.Transport?
     package var sourcePorts: ClosedRange<Int>?
     package var destinationPorts: ClosedRange<Int>?
-    /// Whether the rule matches only locally generated packets: `iif lo`.
-    package var isForOwnPackets: Bool = false
+    /// `lo` stands for the machine's own packets.
+    package var inputInterface: String?
     /// Whether the rule matches the packets that its selectors do not: `not`.
     package var isInverted: Bool = false
     /// Whether it has the protocol `kernel`, which new rules get for the same reason as a `Route`.
@@ -48,7 +48,7 @@ package struct RoutingRule: Hashable, Sendable {
         self.transport = transport
         self.sourcePorts = sourcePorts
         self.destinationPorts = destinationPorts
-        self.isForOwnPackets = isForOwnPackets
+        self.inputInterface = isForOwnPackets ? "lo" : nil
         self.isInverted = isInverted
         self.isProtected = isProtected
     }
@@ -76,7 +76,7 @@ package struct RoutingRule: Hashable, Sendable {
         for case (let attribute, let ports?) in [(FRA_SPORT_RANGE, self.sourcePorts), (FRA_DPORT_RANGE, self.destinationPorts)] {
             attributes.append(.init(attribute, [UInt8].host(UInt16(ports.lowerBound)) + .host(UInt16(ports.upperBound))))
         }
-        if self.isForOwnPackets { attributes.append(.init(FRA_IIFNAME, .text("lo"))) }
+        if let inputInterface { attributes.append(.init(FRA_IIFNAME, .text(inputInterface))) }
         // In a deletion, it keeps the kernel from taking another program's rule for this one.
         if self.isProtected { attributes.append(.init(FRA_PROTOCOL, [UInt8(RTPROT_KERNEL)])) }
         let header: [UInt8] = [
@@ -121,12 +121,14 @@ package struct RoutingRule: Hashable, Sendable {
             let first = Int(bytes.integer(UInt16.self))
             return first...max(first, Int(bytes.dropFirst(2).integer(UInt16.self)))
         }
-        return RoutingRule(
+        var rule = RoutingRule(
             family: family, priority: number(FRA_PRIORITY), action: action, mark: number(FRA_FWMARK), mask: number(FRA_FWMASK),
             source: range(FRA_SRC, length: byte(2)), destination: range(FRA_DST, length: byte(1)),
             transport: attributes[FRA_IP_PROTO]?.first.flatMap(Statement.Transport.init), sourcePorts: ports(FRA_SPORT_RANGE),
-            destinationPorts: ports(FRA_DPORT_RANGE), isForOwnPackets: attributes[FRA_IIFNAME]?.text == "lo",
+            destinationPorts: ports(FRA_DPORT_RANGE),
             isInverted: body.dropFirst(8).integer(CInt.self) & FIB_RULE_INVERT != 0,
             isProtected: attributes[FRA_PROTOCOL]?.first == UInt8(RTPROT_KERNEL))
+        rule.inputInterface = attributes[FRA_IIFNAME]?.text
+        return rule
     }
 }

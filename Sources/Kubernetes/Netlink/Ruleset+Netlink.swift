@@ -74,6 +74,9 @@ extension Ruleset.NamedSet {
     private static let elementsPerMessage = 1_000
     private static let dynamicLimit: Int = 64
     private static let dynamicMilliseconds: UInt64 = 600_000
+    private static let callLimit: Int = 65_535
+    /// As long as conntrack remembers a UDP flow that has had answers.
+    private static let callMilliseconds: UInt64 = 120_000
 
     /// The set has no user data. That is where nft keeps the notes whose newer forms crash its older versions.
     fileprivate func messages(table: String, id: Int) -> [NetlinkMessage] {
@@ -87,6 +90,11 @@ extension Ruleset.NamedSet {
             case .countedPorts: (port, 2, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
             case .countedAddresses, .learnedAddresses:
                 (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
+            case .calls:
+                (
+                    (address << 6 | port) << 6 | port, self.family.addressLength + 8,
+                    NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, []
+                )
             case .expiring(let addresses, _):
                 (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue, addresses.map { Self.element($0.bytes) })
             case .translations(let map): (address, self.family.addressLength, NFT_SET_MAP.rawValue, map.map(Self.element(of:)))
@@ -106,8 +114,10 @@ extension Ruleset.NamedSet {
         if case .expiring(_, let seconds) = self.elements {
             definition.append(.init(NFTA_SET_TIMEOUT, .host(UInt64(seconds * 1_000).bigEndian)))
         } else if self.count == nil {
-            definition.append(.init(NFTA_SET_TIMEOUT, .host(Self.dynamicMilliseconds.bigEndian)))
-            definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(Self.dynamicLimit))]))
+            let (limit, milliseconds): (Int, UInt64) =
+                self.elements == .calls ? (Self.callLimit, Self.callMilliseconds) : (Self.dynamicLimit, Self.dynamicMilliseconds)
+            definition.append(.init(NFTA_SET_TIMEOUT, .host(milliseconds.bigEndian)))
+            definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(limit))]))
         }
         var messages = [NetlinkMessage.nftables(NFT_MSG_NEWSET, of: table, definition)]
         for start in stride(from: 0, to: elements.count, by: Self.elementsPerMessage) {

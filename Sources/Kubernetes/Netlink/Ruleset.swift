@@ -51,6 +51,8 @@ package struct Ruleset: Sendable, Equatable {
             case countedAddresses
             /// Addresses that rules add and the kernel expires.
             case learnedAddresses
+            /// UDP calls that rules add and the kernel expires: the caller's address, its port and the port that it has called.
+            case calls
             /// The kernel removes the addresses after so many seconds.
             case expiring([IPAddress], seconds: Int)
             /// A map from addresses to addresses.
@@ -105,13 +107,19 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .learnedAddresses
         }
 
+        package init(calls name: String, _ family: AddressFamily) {
+            self.name = "\(name)_\(family.keyword)"
+            self.family = family
+            self.elements = .calls
+        }
+
         /// Nil if the kernel changes it.
         package var count: Int? {
             switch self.elements {
             case .ranges(let ranges): ranges.count
             case .endpoints(let endpoints): endpoints.count
             case .translations(let map): map.count
-            case .countedPorts, .countedAddresses, .learnedAddresses, .expiring: nil
+            case .countedPorts, .countedAddresses, .learnedAddresses, .calls, .expiring: nil
             }
         }
 
@@ -121,7 +129,7 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges
             case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
-            case .countedPorts, .countedAddresses, .learnedAddresses, .expiring, .translations: []
+            case .countedPorts, .countedAddresses, .learnedAddresses, .calls, .expiring, .translations: []
             }
         }
     }

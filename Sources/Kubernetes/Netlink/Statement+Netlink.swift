@@ -11,6 +11,13 @@ extension Statement {
         case .destinationPort(let ports):
             [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 2, length: 2)] + Self.isWithin(ports)
         case .originalDestinationPort(let ports): [.tuple(NFT_CT_PROTO_DST)] + Self.isWithin(ports)
+        case .sourcePort(let ports): [.payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: 0, length: 2)] + Self.isWithin(ports)
+        case .originalDestination(let set):
+            [.conntrack(NFT_CT_DIRECTION), .equals([0]), .tuple(set.family.conntrackDestination), .lookup(set)]
+        case .answersCall(let set): Self.call(set.family, isAnswer: true) + [.lookup(set)]
+        case .rememberCall(let set): Self.call(set.family, isAnswer: false) + [.update(set)]
+        case .setSource(let address): [.immediate(address.bytes), .writeAddress(AddressFamily(address), isSource: true)]
+        case .addMark(let bits): Self.mergeMark(bits, keeping: ~bits).expressions
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
         case .otherInputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name), NFT_CMP_NEQ)]
@@ -43,6 +50,9 @@ extension Statement {
             [.meta(NFT_META_MARK), .bitwise(and: .host(mask), xor: .host(UInt32(0))), .equals(.host(bits & mask))]
         case .connectionMark(let mark):
             [.conntrack(NFT_CT_DIRECTION), .equals([0]), .conntrack(NFT_CT_MARK), .equals(.host(mark))]
+        case .answerToMarked(let bits):
+            Self.fromResponder.expressions
+                + [.conntrack(NFT_CT_MARK), .bitwise(and: .host(bits), xor: .host(UInt32(0))), .equals(.host(bits))]
         case .transparentSocket: [.socket(NFT_SOCKET_TRANSPARENT), .equals([1])]
         case .socketMark(let mark): [.socket(NFT_SOCKET_MARK), .equals(.host(mark))]
         case .boundSocket: [.socket(NFT_SOCKET_WILDCARD), .equals([0])]
@@ -72,10 +82,11 @@ extension Statement {
         case .masquerade: [.expression("masq")]
         case .sourceNAT(let address): [.immediate(address.bytes), .nat(NFT_NAT_SNAT, AddressFamily(address))]
         case .keepDestination(let family): [.address(family, isSource: false), .nat(NFT_NAT_DNAT, family)]
-        case .redirect: [.expression("redir")]
+        case .redirect(let address): [.immediate(address.bytes), .nat(NFT_NAT_DNAT, AddressFamily(address))]
         case .translateDestination(let map):
             Self.family(.ipv4).expressions + [
-                .address(.ipv4, isSource: false), .lookup(map, .register(NFTA_LOOKUP_DREG)), .writeIPv4Destination,
+                .address(.ipv4, isSource: false), .lookup(map, .register(NFTA_LOOKUP_DREG)),
+                .writeAddress(.ipv4, isSource: false),
             ]
         case .reject(.tcp): [.expression("reject", .init(NFTA_REJECT_TYPE, .network(NFT_REJECT_TCP_RST)))]
         case .reject: [.reject(NFT_REJECT_ICMPX_PORT_UNREACH)]
@@ -87,6 +98,17 @@ extension Statement {
         case .goto(let chain): [.verdict(NFT_GOTO.rawValue, [.init(NFTA_VERDICT_CHAIN, .text(chain))])]
         case .jump(let chain): [.verdict(NFT_JUMP.rawValue, [.init(NFTA_VERDICT_CHAIN, .text(chain))])]
         }
+    }
+
+    /// Loads the key of a call: the caller's address, its port and the port that it has called, in consecutive registers.
+    private static func call(_ family: AddressFamily, isAnswer: Bool) -> [NetlinkAttribute] {
+        let (first, second): (nft_registers, nft_registers) =
+            family == .ipv4 ? (NFT_REG32_01, NFT_REG32_02) : (NFT_REG_2, NFT_REG32_05)
+        return Self.family(family).expressions + Self.transport(.udp).expressions + [
+            .address(family, isSource: !isAnswer),
+            .payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: isAnswer ? 2 : 0, length: 2, first),
+            .payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: isAnswer ? 0 : 2, length: 2, second),
+        ]
     }
 
     private static func interfaceName(_ name: String) -> [UInt8] {
@@ -135,6 +157,9 @@ extension Statement {
 
 extension AddressFamily {
     fileprivate var conntrackDestination: nft_ct_keys { self == .ipv4 ? NFT_CT_DST_IP : NFT_CT_DST_IP6 }
+
+    /// In the IP header.
+    fileprivate func offsetOfAddress(isSource: Bool) -> Int { (self == .ipv4 ? 12 : 8) + (isSource ? 0 : self.addressLength) }
 }
 
 /// The expressions use register 1 unless they name another.
@@ -173,11 +198,14 @@ extension NetlinkAttribute {
     }
 
     /// The statement also corrects the checksums of the IP header and of TCP or UDP.
-    fileprivate static var writeIPv4Destination: Self {
-        .expression(
+    fileprivate static func writeAddress(_ family: AddressFamily, isSource: Bool) -> Self {
+        let hasHeaderChecksum: Bool = family == .ipv4
+        return .expression(
             "payload", .register(NFTA_PAYLOAD_SREG), .init(NFTA_PAYLOAD_BASE, .network(NFT_PAYLOAD_NETWORK_HEADER)),
-            .init(NFTA_PAYLOAD_OFFSET, .network(16)), .init(NFTA_PAYLOAD_LEN, .network(4)),
-            .init(NFTA_PAYLOAD_CSUM_TYPE, .network(NFT_PAYLOAD_CSUM_INET)), .init(NFTA_PAYLOAD_CSUM_OFFSET, .network(10)),
+            .init(NFTA_PAYLOAD_OFFSET, .network(family.offsetOfAddress(isSource: isSource))),
+            .init(NFTA_PAYLOAD_LEN, .network(family.addressLength)),
+            .init(NFTA_PAYLOAD_CSUM_TYPE, .network(hasHeaderChecksum ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE)),
+            .init(NFTA_PAYLOAD_CSUM_OFFSET, .network(hasHeaderChecksum ? 10 : 0)),
             .init(NFTA_PAYLOAD_CSUM_FLAGS, .network(NFT_PAYLOAD_L4CSUM_PSEUDOHDR)))
     }
 
@@ -194,9 +222,7 @@ extension NetlinkAttribute {
     }
 
     fileprivate static func address(_ family: AddressFamily, isSource: Bool) -> Self {
-        let source: Int = family == .ipv4 ? 12 : 8
-        let length: Int = family.addressLength
-        return .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: isSource ? source : source + length, length: length)
+        .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: family.offsetOfAddress(isSource: isSource), length: family.addressLength)
     }
 
     /// Loads an address or a port of one direction of the connection.

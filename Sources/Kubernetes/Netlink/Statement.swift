@@ -24,6 +24,11 @@ package enum Statement: Equatable, Sendable {
     case destinationPort(ClosedRange<Int>)
     /// The port is that of the connection's first packet, before DNAT.
     case originalDestinationPort(ClosedRange<Int>)
+    case sourcePort(ClosedRange<Int>)
+    /// The packet travels from the initiator of a connection whose destination was in the set before DNAT.
+    case originalDestination(in: Ruleset.NamedSet)
+    /// The datagram answers one that `rememberCall` has added to the set.
+    case answersCall(in: Ruleset.NamedSet)
     case inputInterface(String)
     case otherInputInterface(than: String)
     /// The packet has no input interface, because this machine has made it. In the hook `postrouting`, a bridged packet looks the
@@ -60,6 +65,8 @@ package enum Statement: Equatable, Sendable {
     case markBits(UInt32, mask: UInt32)
     /// The packet travels from the initiator of a connection with this conntrack mark.
     case connectionMark(UInt32)
+    /// The packet travels to the initiator of a connection whose conntrack mark has these bits.
+    case answerToMarked(UInt32)
     case transparentSocket
     case socketMark(UInt32)
     /// A socket of this machine takes it, and is no listener on all addresses. It needs Linux 5.10.
@@ -74,6 +81,12 @@ package enum Statement: Equatable, Sendable {
     case setMark(UInt32)
     /// The same, but the bits of `keeping` stay as they are.
     case mergeMark(UInt32, keeping: UInt32)
+    /// Sets these bits of the mark, and keeps the others.
+    case addMark(UInt32)
+    /// Adds a datagram's sender and both its ports to a set of calls.
+    case rememberCall(in: Ruleset.NamedSet)
+    /// Rewrites the source without conntrack.
+    case setSource(IPAddress)
     case countDestinationPort(in: Ruleset.NamedSet)
     case countOriginalDestinationPort(in: Ruleset.NamedSet)
     case countDestination(in: Ruleset.NamedSet)
@@ -88,8 +101,7 @@ package enum Statement: Equatable, Sendable {
     case sourceNAT(IPAddress)
     /// A DNAT that changes nothing. A connection gets only one, so it keeps later rules from rewriting the destination.
     case keepDestination(AddressFamily)
-    /// Rewrites the destination to the address of the input interface.
-    case redirect
+    case redirect(to: IPAddress)
     /// Rewrites an IPv4 destination without conntrack. It matches only if the map has the destination.
     case translateDestination(by: Ruleset.NamedSet)
     /// Answers TCP with a reset, and anything else with "port unreachable".
@@ -113,7 +125,7 @@ package enum Statement: Equatable, Sendable {
         case .destination(let set), .source(let set), .nextHop(let set), .sourceOutside(let set), .answeredAt(let set, _),
             .countDestinationPort(let set), .countOriginalDestinationPort(let set), .countDestination(let set),
             .countSource(let set), .destinationOutside(let set), .learnOriginalDestination(let set),
-            .translateDestination(let set):
+            .translateDestination(let set), .originalDestination(let set), .answersCall(let set), .rememberCall(let set):
             set
         default: nil
         }

@@ -16,15 +16,15 @@ extension NodeDevice {
     package var carriesIPv6: Bool { self.applied?.ipv6 != nil }
 
     package var learned: LearnedState { self.state.withLock { $0.learned } }
+    /// The ports at which its host-network pods listen. Sorted.
+    package var podPorts: [Int] { self.applied?.plan.input.podPortNumbers ?? [] }
     package var lans: LANs { self.applied?.plan.lans ?? LANs() }
     package var sharedAddresses: [IPAddress] { self.applied?.plan.sharedAddresses ?? [] }
 
     /// For `status`: the interfaces that have an address or a router; nil while the device is down.
     package var interfaces: [InterfaceStatus]? {
         self.applied?.plan.roles.entries.filter(\.isConnected).map {
-            InterfaceStatus(
-                name: $0.name, role: $0.role.rawValue,
-                reason: "\($0.reason)" + ($0.ownNetwork == .nobody ? "" : ", private sources admitted"))
+            InterfaceStatus(name: $0.name, role: $0.role.rawValue, reason: "\($0.reason)")
         }
     }
 

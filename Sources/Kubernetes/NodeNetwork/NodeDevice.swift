@@ -32,8 +32,6 @@ package final class NodeDevice: Sendable {
         var hasServerLink: Bool = true
         /// The addresses at which a server has answered since the last check that succeeded.
         var newLinks: Set<IPAddress> = []
-        /// Whether this process has had a link that carries packets. By then, `links` has the servers' addresses.
-        var hasLinked: Bool = false
         /// Why there is no assignment.
         var absence = "no server has assigned an address yet"
         var isRefused = false
@@ -131,16 +129,13 @@ package final class NodeDevice: Sendable {
     /// Call after a reload.
     package func set(interfaceRoles: [InterfacePattern: InterfaceRole]) { self.update(\.statedRoles, to: interfaceRoles) }
 
-    /// Call when the cluster's apiserver has answered at another controller's InternalIP.
+    /// Call when a controller has answered at its InternalIP, outside the tunnel.
     package func noteNeighbour(_ address: IPAddress) {
         self.state.withLock { state in
             state.learned.neighbours = Set(state.learned.neighbours + [address]).sorted { $0.description < $1.description }
         }
         self.checksDue.continuation.yield()
     }
-
-    /// Call when a server carries this client's packets.
-    package func noteCarrier() { self.update(\.hasLinked, to: true) }
 
     /// Without a server, an ordinary Node reaches the workers through a controller of its LAN, as it does without its client.
     package func set(hasServerLink: Bool, directPeers: some Sequence<NodeAddress>) {
@@ -192,6 +187,11 @@ package final class NodeDevice: Sendable {
             await withDiscardingTaskGroup { tasks in
                 tasks.addTask { for await _ in self.checksDue.stream { await self.check() } }
                 tasks.addTask { await self.finishTakeOver() }
+                tasks.addTask { await OwnWayDialer(device: self, intercept: self.intercept).run() }
+                tasks.addTask {
+                    // Without the kernel's notifications, the periodic check remains.
+                    await (try? TableRemovals())?.follow(table: NodeRules.table) { self.checksDue.continuation.yield() }
+                }
                 await RoutingChanges.watch(alsoEvery: RoutingChanges.checkInterval) { self.checksDue.continuation.yield() }
             }
         }
@@ -263,9 +263,8 @@ package final class NodeDevice: Sendable {
     private func learn(from plan: NodePlan, _ before: State) {
         self.state.withLock { $0.newLinks.subtract(before.newLinks) }
         if let route = plan.defaultRoute(provenBy: before.newLinks) { self.update(\.learned.provenDefaultRoute, to: route) }
-        self.update(\.learned.podPorts, to: plan.input.learned.podPorts)
-        // Until then each check looks again: at boot, an interface may not have its router yet.
-        if before.hasLinked { self.update(\.learned.inheritedLANs, to: plan.input.learned.inheritedLANs) }
+        if plan.facts.linksByVPN { self.update(\.learned.hasLinkedByVPN, to: true) }
+        self.update(\.learned.programs, to: plan.input.learned.programs)
     }
 
     /// What the daemons derive from a state.
@@ -276,6 +275,7 @@ package final class NodeDevice: Sendable {
         let lans: LANs
         let sharedAddresses: [IPAddress]
         let podPorts: [Int]
+        let programs: ProgramPorts?
         let isUpgrading: Bool
         let forwarding: NodeReconciler.Forwarding
         let carriesIPv6: Bool
@@ -286,7 +286,8 @@ package final class NodeDevice: Sendable {
             self.rivalForLinkMark = applied.plan.facts.otherRules.rivalForLinkMark
             self.lans = applied.plan.lans
             self.sharedAddresses = applied.plan.sharedAddresses
-            self.podPorts = applied.state.input.learned.podPorts
+            self.podPorts = applied.state.input.isController ? applied.state.input.podPortNumbers : []
+            self.programs = applied.state.input.learned.programs
             self.isUpgrading = applied.state.input.fallback == .suspended
             self.forwarding = applied.forwarding
             self.carriesIPv6 = applied.ipv6 != nil

@@ -8,7 +8,7 @@ struct KernelModules {
     static let nodeNetwork = KernelModules(
         feature: "the node network",
         names: [
-            "tun", "nf_tables", "nft_ct", "nft_chain_nat", "nft_masq", "nft_nat", "nft_redir", "nft_reject_inet", "nft_socket",
+            "tun", "nf_tables", "nft_ct", "nft_chain_nat", "nft_masq", "nft_nat", "nft_reject_inet", "nft_socket",
         ])
 
     let feature: String

@@ -68,8 +68,7 @@ struct KernelReview {
         let intercepts: Bool = existing.role == .client && record.nodeIP == nil && !isTurnedOff
         let pods: [KernelFeature] = record.podNetwork == nil ? [] : KernelFeature.interception
         guard record.nodeNetwork != nil else { return (intercepts ? KernelFeature.interception : pods, []) }
-        let ofController: [KernelFeature] = existing.role == .server ? [.redirect] : []
-        return (KernelFeature.nodeNetwork + ofController + pods, intercepts ? KernelFeature.diversion : [])
+        return (KernelFeature.nodeNetwork + pods, intercepts ? KernelFeature.diversion : [])
     }
 
     private static func remedy(for features: [KernelFeature], _ facts: KernelFacts) -> String {

@@ -42,6 +42,10 @@ package final class WorkerSwitch {
     package var ipv6InternalIPs: [IPv6Address: NodeAddress] = [:]
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
     package var carriers: [(link: any PacketLink, own: [NodeAddress])] = []
+    /// The Nodes that are not workers.
+    package var nonWorkers: Set<NodeAddress> = [] {
+        didSet { self.returnLinks = self.returnLinks.filter { self.nonWorkers.contains($0.key) } }
+    }
     /// The keys are the other workers' addresses.
     package var directLinks: [NodeAddress: DirectRoute] = [:]
     package let gateways = LANGateways()
@@ -53,6 +57,9 @@ package final class WorkerSwitch {
     package var monitor: ((Packet) -> Void)?
     private var traffic: [NodeAddress: Traffic] = [:]
     private var deadEnds = DeadEnds()
+    /// The link by which each of `nonWorkers` was last heard. A controller that forwards for a Node admits only the UDP replies to
+    /// calls that it has seen itself.
+    private var returnLinks: [NodeAddress: ObjectIdentifier] = [:]
     private var heldSince: Instant?
     private var nextHold: Instant = .distantPast
     private var held = HeldPackets()
@@ -112,8 +119,9 @@ package final class WorkerSwitch {
         if case .chosen(let link)? = direct { choice.offer(link, isDirect: true) }
         if choice.isReady { return (choice, false) }
         let hasFailedOver: Bool = choice.link != nil
+        let returnLink: ObjectIdentifier? = self.returnLinks[node]
         for (link, own) in self.carriers where !self.deadEnds.includes(link, for: node, now: choice.now) {
-            choice.offer(link, isDirect: own.contains(node))
+            choice.offer(link, isDirect: own.contains(node) || ObjectIdentifier(link) == returnLink)
         }
         if case .fallback(let link)? = direct, !choice.isReady { choice.offer(link, isDirect: true) }
         // The Node may have been away for only a moment.
@@ -136,6 +144,9 @@ package final class WorkerSwitch {
             // The machine forwards packets, so any other destination would open its own network to the sender.
             guard self.isOwn(first.destination), worker == nil || sender == worker else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
+            }
+            if let server, let sender, !first.isSignal, self.nonWorkers.contains(sender) {
+                self.returnLinks[sender] = ObjectIdentifier(server)
             }
             guard run.contains(where: \.isSignal) else { return self.deliver(run, from: sender, isRelayed: worker == nil) }
             self.deliver(run.filter { !$0.isSignal }[...], from: sender, isRelayed: worker == nil)

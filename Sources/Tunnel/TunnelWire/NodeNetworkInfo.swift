@@ -37,7 +37,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let isDualStack: Bool
         /// `pod_ports` of the cluster settings.
         package let opensPodPorts: Bool
-        /// Where the host-network pods of the server's machine listen.
+        /// Where the host-network pods of the server's machine listen. It counts for a Node whose address may be a neighbour's.
         package let podPorts: [ClosedRange<UInt16>]
         /// The part of the ranges that has workers.
         package let usedRanges: [Range]
@@ -49,7 +49,16 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let missesLANHosts: Bool
         /// By another address that its overlay announces, the address by which the tunnel knows a Node.
         package let announced: [NodeAddress: NodeAddress]
+        /// Ranges in CIDR notation that have all ClusterIPs; empty if the server does not know them.
+        package let serviceRanges: [String]
+        /// By InternalIP, those of the server's machine and of the ordinary Nodes that have told it.
+        package let programs: [NodeAddress: ProgramPorts]
+        /// Addresses of both families at which an overlay would reach a worker past the tunnel.
+        package let closedOverlays: [String]
 
+        package static let programsLimit: Int = 16
+        private static let serviceRangeLimit: Int = 64
+        private static let closedOverlayLimit: Int = 256
         private static let portLimit: Int = 256
         private static let podRangeLimit: Int = 16
         private static let usedRangeLimit: Int = 64
@@ -61,8 +70,13 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             isDualStack: Bool = false, opensPodPorts: Bool = false, podPorts: [ClosedRange<UInt16>] = [],
             usedRanges: [Range] = [],
             ipv6InternalIPs: [NodeAddress: IPv6Address] = [:], lanHosts: [ForwardedRange] = [], missesLANHosts: Bool = false,
-            announced: [NodeAddress: NodeAddress] = [:]
+            announced: [NodeAddress: NodeAddress] = [:], serviceRanges: [String] = [],
+            programs: [NodeAddress: ProgramPorts] = [:],
+            closedOverlays: [String] = []
         ) {
+            self.closedOverlays = Array(closedOverlays.prefix(Self.closedOverlayLimit))
+            self.serviceRanges = Array(serviceRanges.prefix(Self.serviceRangeLimit))
+            self.programs = Dictionary(programs.sorted { $0.key < $1.key }.prefix(Self.programsLimit).map { ($0, $1) }) { $1 }
             self.missesLANHosts = missesLANHosts
             self.announced = announced
             self.lanHosts = Array(lanHosts.prefix(Self.lanHostLimit))
@@ -114,6 +128,7 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     }
 
     package func write(into buffer: inout ByteBuffer) {
+        let start: Int = buffer.writerIndex
         buffer.writeMultipleIntegers(
             self.address?.number ?? 0, UInt8(self.isComplete ? 1 : 0) | UInt8(self.details == nil ? 0 : 2))
         buffer.writeWireText(self.problem)
@@ -147,6 +162,13 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             buffer.writeInteger(UInt16(announced.count))
             for (address, node) in announced { buffer.writeMultipleIntegers(address.number, node.number) }
         }
+        guard !details.serviceRanges.isEmpty || !details.programs.isEmpty || !details.closedOverlays.isEmpty else { return }
+        let end: Int = buffer.writerIndex
+        buffer.writeWireHosts(details.serviceRanges)
+        buffer.writePrograms(details.programs)
+        if !details.closedOverlays.isEmpty { buffer.writeWireHosts(details.closedOverlays) }
+        // Only a cluster at all the other limits leaves no room.
+        if buffer.writerIndex - start > Self.frameType.payloadLimit { buffer.moveWriterIndex(to: end) }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -175,7 +197,10 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             usedRanges: bits & 4 != 0 ? try buffer.readRanges() : [],
             ipv6InternalIPs: bits & 8 != 0 ? try buffer.readIPv6InternalIPs() : [:],
             lanHosts: bits & 16 != 0 ? try buffer.readLANHosts() : [], missesLANHosts: bits & 64 != 0,
-            announced: bits & 32 != 0 ? try buffer.readAnnounced() : [:])
+            announced: bits & 32 != 0 ? try buffer.readAnnounced() : [:],
+            serviceRanges: buffer.readableBytes > 0 ? try buffer.readWireHosts("service ranges") : [],
+            programs: buffer.readableBytes > 0 ? try buffer.readPrograms() : [:],
+            closedOverlays: buffer.readableBytes > 0 ? try buffer.readWireHosts("closed overlays") : [])
     }
 }
 
@@ -226,13 +251,30 @@ extension ByteBuffer {
         return announced
     }
 
-    fileprivate mutating func writePorts(_ ports: [ClosedRange<UInt16>]) {
+    fileprivate mutating func writePrograms(_ programs: [NodeAddress: ProgramPorts]) {
+        self.writeInteger(UInt8(programs.count))
+        for (node, ports) in programs.sorted(by: { $0.key < $1.key }) {
+            self.writeWire(node)
+            ports.write(into: &self)
+        }
+    }
+
+    fileprivate mutating func readPrograms() throws(WireError) -> [NodeAddress: ProgramPorts] {
+        var programs: [NodeAddress: ProgramPorts] = [:]
+        for _ in 0..<(try self.readWire(UInt8.self, "host count")) {
+            let node: NodeAddress = try self.readNodeAddress("host")
+            programs[node] = try ProgramPorts(reading: &self)
+        }
+        return programs
+    }
+
+    mutating func writePorts(_ ports: [ClosedRange<UInt16>]) {
         self.writeInteger(UInt16(ports.count))
         for range in ports { self.writeMultipleIntegers(range.lowerBound, range.upperBound) }
     }
 
     /// Skips a range that ends before it begins.
-    fileprivate mutating func readPorts() throws(WireError) -> [ClosedRange<UInt16>] {
+    mutating func readPorts() throws(WireError) -> [ClosedRange<UInt16>] {
         var ports: [ClosedRange<UInt16>] = []
         for _ in 0..<(try self.readWire(UInt16.self, "port count")) {
             let first = try self.readWire(UInt16.self, "port")

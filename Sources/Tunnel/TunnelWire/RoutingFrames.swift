@@ -9,8 +9,11 @@ package struct RouteClaims: WirePayload, Equatable {
         package let address: NodeAddress
         /// Why its packets do not enter the device; empty if they do.
         package let problem: String
+        /// Only an ordinary Node tells them.
+        package var programs: ProgramPorts?
 
-        package init(address: NodeAddress, problem: String = "") {
+        package init(address: NodeAddress, problem: String = "", programs: ProgramPorts? = nil) {
+            self.programs = programs
             self.address = address
             self.problem = WireText.clean(problem)
         }
@@ -77,12 +80,12 @@ package struct RouteClaims: WirePayload, Equatable {
         }
         self.locator?.write(into: &buffer)
         if let locator, locator.hasExtension { locator.writeExtension(into: &buffer) }
-        guard !self.sharedAddresses.isEmpty else { return }
-        buffer.writeInteger(UInt8(self.sharedAddresses.count))
+        if !self.sharedAddresses.isEmpty { buffer.writeInteger(UInt8(self.sharedAddresses.count)) }
         for shared in self.sharedAddresses {
             buffer.writeWire(shared.address)
             buffer.writeInteger(UInt8(flags: shared.isLinkSource))
         }
+        self.device?.programs?.write(into: &buffer)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -96,7 +99,11 @@ package struct RouteClaims: WirePayload, Equatable {
         self.isOrdinaryNode = flags & 16 != 0
         self.carriesIPv6 = flags & 32 != 0
         if flags & 64 != 0 { try self.locator?.readExtension(from: &buffer) }
-        guard flags & 128 != 0 else { return }
+        if flags & 128 != 0 { try self.readSharedAddresses(from: &buffer) }
+        if self.device != nil, buffer.readableBytes > 0 { self.device?.programs = try ProgramPorts(reading: &buffer) }
+    }
+
+    private mutating func readSharedAddresses(from buffer: inout ByteBuffer) throws(WireError) {
         for _ in 0..<(try buffer.readWire(UInt8.self, "address count")) {
             let address: NodeAddress = try buffer.readNodeAddress("shared address")
             let isLinkSource: Bool = try buffer.readWire(UInt8.self, "address flags") & 1 != 0

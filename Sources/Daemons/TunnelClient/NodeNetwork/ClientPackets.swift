@@ -45,6 +45,7 @@ final class ClientPackets {
             range.network.node.map { NodeNetworkInfo.Range(network: $0, length: UInt8(range.length)) }
         }
         self.workerSwitch.address = assignment.address.node
+        self.workerSwitch.nonWorkers = Set(assignment.nonWorkers.compactMap(\.node))
         self.workerSwitch.ipv6Address = assignment.ipv6.flatMap { IPv6Address($0.address) }
         self.workerSwitch.ipv6InternalIPs = assignment.ipv6InternalIPs.reduce(into: [:]) { table, entry in
             if let address = IPv6Address(entry.value) { table[address] = entry.key.node }
@@ -97,7 +98,6 @@ final class ClientPackets {
     func linksChanged() {
         self.noteCarriers()
         var hasServerLink: Bool = self.carriers.contains(where: \.isAttached)
-        if hasServerLink { self.device.noteCarrier() }
         if !hasServerLink, self.environment.now < self.fallbackDelay.end {
             hasServerLink = true
             self.environment.timers.set(self.resumeTimer, at: self.fallbackDelay.end) { [weak self] in self?.linksChanged() }
@@ -123,7 +123,9 @@ final class ClientPackets {
     }
 
     /// What the servers are told about the device.
-    var report: RouteClaims.Device? { self.address.map { .init(address: $0, problem: self.device.problem ?? "") } }
+    var report: RouteClaims.Device? {
+        self.address.map { .init(address: $0, problem: self.device.problem ?? "", programs: self.device.learned.programs) }
+    }
 
     /// Why no server takes packets; nil if one does.
     var obstacle: String? {

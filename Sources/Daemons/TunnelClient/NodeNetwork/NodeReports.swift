@@ -43,6 +43,12 @@ enum NodeReports {
         let controllers = Set(linked + (current?.controllers ?? []))
         assignment.controllers = nonWorkers.filter(controllers.contains)
         assignment.announced = Self.announced(by: agreeing, assignment) ?? current?.announced ?? [:]
+        if case .ordinaryNode = kind {
+            assignment.closedOverlays = Self.closedOverlays(agreeing) ?? current?.closedOverlays ?? []
+        }
+        let services: [CIDR] = Set(details.flatMap(\.serviceRanges).compactMap { CIDR($0) }).sorted(by: CIDR.precedes)
+        assignment.serviceRanges = services.isEmpty ? current?.serviceRanges ?? [] : services
+        if case .worker = kind { assignment.programs = Self.programs(of: nonWorkers, agreeing, earlier: current) }
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         let wasDualStack: Bool = current?.isDualStack ?? false
         assignment.isDualStack = details.contains(where: \.isDualStack) || (!knowsPods && wasDualStack)
@@ -54,6 +60,18 @@ enum NodeReports {
         return assignment
     }
 
+    /// A Node's last word holds while its daemon is down, which is when its sshd is needed most.
+    private static func programs(
+        of nonWorkers: [IPAddress], _ infos: [NodeNetworkInfo], earlier: NodeAssignment?
+    ) -> [IPAddress: ProgramPorts] {
+        var programs: [IPAddress: ProgramPorts] = earlier?.programs ?? [:]
+        // A server that is linked and tells none, as after a rollback, no longer vouches for the earlier ones.
+        for node in infos.flatMap(\.own) { programs[node.ip] = nil }
+        for (node, ports) in infos.reversed().compactMap(\.details).flatMap(\.programs) { programs[node.ip] = ports }
+        let known = Set(nonWorkers)
+        return programs.filter { known.contains($0.key) }
+    }
+
     /// Nil while no server has read the Nodes.
     private static func announced(by infos: [NodeNetworkInfo], _ assignment: NodeAssignment) -> [IPAddress: IPAddress]? {
         let complete: [NodeNetworkInfo.Details] = infos.filter(\.isComplete).compactMap(\.details)
@@ -62,6 +80,12 @@ enum NodeReports {
         let pairs: [(IPAddress, IPAddress)] = complete.flatMap(\.announced).map { ($0.ip, $1.ip) }
         return Dictionary(pairs.filter { address, _ in address.isRoutable && !nonWorkers.contains(address) }) { first, _ in first
         }
+    }
+
+    /// Nil while no server has read the Nodes.
+    private static func closedOverlays(_ infos: [NodeNetworkInfo]) -> [IPAddress]? {
+        let complete: [NodeNetworkInfo.Details] = infos.filter(\.isComplete).compactMap(\.details)
+        return complete.isEmpty ? nil : Set(complete.flatMap(\.closedOverlays)).sorted().compactMap { IPAddress($0) }
     }
 
     private static func lanHost(_ entry: NodeNetworkInfo.ForwardedRange) -> LANHost? {

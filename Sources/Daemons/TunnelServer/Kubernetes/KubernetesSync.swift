@@ -59,7 +59,7 @@ struct KubernetesSync: Sendable {
         case .loaded(let resource, let count):
             self.logger.info("Kubernetes objects are loaded", metadata: ["resource": "\(resource)", "count": "\(count)"])
         case .nodesOrApiserverChanged: self.table.changes.continuation.yield()
-        case .servicesChanged: break
+        case .servicesChanged: self.table.nodes?.changes.continuation.yield()
         case .recovered(let resource):
             self.logger.notice("Kubernetes watch has recovered", metadata: ["resource": "\(resource)"])
         case .failed(let resource, let error):

@@ -31,6 +31,23 @@ extension NodeTable {
 }
 
 extension NodeTable.Input {
+    /// The addresses at which an overlay would reach a worker past the tunnel: those of a stray Node, and a worker's wrong IPv6
+    /// address, which the tunnel does not translate. Sorted. A kubelet can announce anything, so other Nodes keep theirs.
+    var overlaysPastTheTunnel: [IPAddress] {
+        var claimed: Set<IPAddress> = []
+        var held: Set<IPAddress> = self.ownAddresses
+        for node in self.nodes ?? [] {
+            let isStray: Bool = node.internalIPv4.map(self.strayNodes.keys.contains) ?? false
+            if isStray || self.isWorker(node) {
+                if let address = node.ipv6OverlayAddress { claimed.insert(address) }
+            } else {
+                held.formUnion([node.flannelIPv6Address, node.internalIPv6].compactMap(\.self))
+            }
+        }
+        let ipv6: [IPAddress] = claimed.subtracting(held).filter { $0.isRoutable && !IPv6Address.workers.contains($0) }
+        return (self.strayNodes.keys + ipv6).sorted { $0.description < $1.description }
+    }
+
     /// A CNI that announces no address, such as Cilium, sends to the InternalIP. A worker's kubelet may report the wrong one.
     fileprivate func overlayAddresses(of node: Node) -> [IPAddress] {
         guard node.overlayAddresses.isEmpty, self.isWorker(node) else { return node.overlayAddresses }
@@ -38,7 +55,12 @@ extension NodeTable.Input {
     }
 
     func announcesAnotherAddress(_ node: Node) -> Bool {
+        if self.isWorker(node), let ipv6 = node.ipv6OverlayAddress, !IPv6Address.workers.contains(ipv6) { return true }
         let usual: IPAddress? = self.isNonWorker(node) ? node.internalIPv4 : nil
         return self.overlayAddresses(of: node).contains { $0 != usual && !self.range.contains($0) }
     }
+}
+
+extension Node {
+    fileprivate var ipv6OverlayAddress: IPAddress? { self.flannelIPv6Address ?? self.internalIPv6 }
 }

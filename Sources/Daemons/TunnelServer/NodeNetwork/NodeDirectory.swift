@@ -25,6 +25,8 @@ final class NodeDirectory: Sendable {
         var wanted: [String: AddressRequest] = [:]
         /// What linked workers report about their own routes.
         var workerProblems: [String: String] = [:]
+        /// What the linked ordinary Nodes say of their own programs.
+        var programs: [String: ProgramPorts] = [:]
         /// By worker, and by the server that has the session.
         var sharedAddresses: [String: [ServerName: [RouteClaims.SharedAddress]]] = [:]
         var obstacles: [String: Obstacle] = [:]
@@ -80,6 +82,17 @@ final class NodeDirectory: Sendable {
     /// An empty text is no problem.
     func setProblem(_ text: String, of worker: String) {
         self.state.withLock { $0.workerProblems[worker] = text.isEmpty ? nil : text }
+    }
+
+    /// By the names of the ordinary Nodes' clients.
+    var programs: [String: ProgramPorts] { self.state.withLock { $0.programs } }
+
+    func set(programs: ProgramPorts?, of client: String) {
+        self.state.withLock { state in
+            guard state.programs[client] != programs else { return }
+            state.programs[client] = programs
+            self.changes.continuation.yield()
+        }
     }
 
     /// By the workers' names.

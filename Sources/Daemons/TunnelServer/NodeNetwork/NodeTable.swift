@@ -53,14 +53,19 @@ struct NodeTable: Sendable {
         var apiserverPorts: [PortRange] = []
         var lanHosts: [LANHost] = []
         var opensPodPorts: Bool = false
-        /// Where this machine's host-network pods listen, or did so lately.
+        /// Where this machine's host-network pods listen.
         var podPorts: [Int] = []
+        var ownPrograms: ProgramPorts?
+        /// Those of the ordinary Nodes, by the name of their client.
+        var programs: [String: ProgramPorts] = [:]
+        var serviceRanges: [CIDR] = []
         var clusterCIDRs: [CIDR] = []
         /// This speaks for the Nodes that `nodes` leaves out.
         var isDualStack: Bool = false
         /// What an earlier process knew, for as long as `nodes` is nil.
         var ipv6InternalIPs: [IPAddress: IPAddress] = [:]
         var announced: [IPAddress: IPAddress] = [:]
+        var closedOverlays: [IPAddress] = []
 
         var hasIPv6: Bool {
             self.isDualStack || (self.clusterCIDRs + (self.nodes ?? []).flatMap(\.podCIDRs)).contains(where: \.network.isIPv6)
@@ -137,13 +142,14 @@ struct NodeTable: Sendable {
             ranked.compactMap { node in ipv6InternalIPs[node].map { (node, $0) } }
                 .prefix(NodeNetworkInfo.Details.ipv6InternalIPLimit))
         let announced: [IPAddress: IPAddress] = input.nodes == nil ? input.announced : self.announcedAddresses(input)
+        let closedOverlays: [IPAddress] = input.nodes == nil ? input.closedOverlays : input.overlaysPastTheTunnel
         self.info = NodeNetworkInfo(
             isComplete: input.nodes != nil, ranges: Self.onWire(ranges),
             nonWorkers: ranked.prefix(NodeNetworkInfo.nonWorkerLimit).sorted(),
             own: nonWorkers.filter { self.owners[$0] == .own },
             details: Self.details(
                 input, strays: ranges.filter { $0 != input.range }, ipv6InternalIPs: Dictionary(toldIPv6) { $1 },
-                announced: announced))
+                announced: announced, programs: self.programs(input), closedOverlays: closedOverlays))
         self.untold = (
             nonWorkers.count - self.info.nonWorkers.count, nonWorkers.count { ipv6InternalIPs[$0] != nil } - toldIPv6.count
         )
@@ -157,9 +163,11 @@ struct NodeTable: Sendable {
             nonWorkers: nonWorkers.map(\.ip))
         assignment.controllers = servers.map(\.ip).filter { !input.range.contains($0) }
         assignment.announced = announced
+        assignment.closedOverlays = closedOverlays
         assignment.usedRanges = [input.usedRange] + ranges.filter { $0 != input.range }
         assignment.clusterPorts = input.clusterPorts + input.apiserverPorts
         assignment.lanHosts = input.lanHosts
+        assignment.serviceRanges = input.serviceRanges
         assignment.opensPodPorts = input.opensPodPorts
         assignment.isDualStack = input.hasIPv6
         assignment.ipv6InternalIPs = Dictionary(uniqueKeysWithValues: ipv6InternalIPs.map { ($0.ip, $1.ip) })
@@ -181,6 +189,20 @@ struct NodeTable: Sendable {
             peerAliases: aliases.filter { !own.contains($0) })
         controller.strayNodes = input.strayNodes
         return controller
+    }
+
+    /// This machine's come first. Nobody knows what else a router forwards at an address that the machine does not hold.
+    private func programs(_ input: Input) -> [NodeAddress: ProgramPorts] {
+        let own: [NodeAddress] = self.owners.filter { $0.value == .own && input.ownAddresses.contains($0.key.ip) }.keys.sorted()
+        let ordinary: [(NodeAddress?, ProgramPorts?)] = input.programs.sorted { $0.key < $1.key }.map {
+            (input.ordinary[$0]?.node, $1)
+        }
+        var programs: [NodeAddress: ProgramPorts] = [:]
+        for case (let node?, let ports?) in own.map({ ($0, input.ownPrograms) }) + ordinary
+        where programs.count < NodeNetworkInfo.Details.programsLimit && programs[node] == nil {
+            programs[node] = ports
+        }
+        return programs
     }
 
     /// For addresses within the range, which change nothing else. Nil takes a worker's address away.
@@ -205,7 +227,8 @@ struct NodeTable: Sendable {
 
     /// - Parameter strays: the addresses from an earlier `node_cidr`.
     private static func details(
-        _ input: Input, strays: [CIDR], ipv6InternalIPs: [NodeAddress: IPv6Address], announced: [IPAddress: IPAddress]
+        _ input: Input, strays: [CIDR], ipv6InternalIPs: [NodeAddress: IPv6Address], announced: [IPAddress: IPAddress],
+        programs: [NodeAddress: ProgramPorts], closedOverlays: [IPAddress]
     ) -> NodeNetworkInfo.Details {
         let nodes = input.nodes ?? []
         // Not the workers' podCIDRs, or every worker would be told of every join.
@@ -223,7 +246,8 @@ struct NodeTable: Sendable {
             missesLANHosts: !input.reachesLANHosts,
             announced: announced.reduce(into: [:]) { map, entry in
                 if let address = entry.key.node { map[address] = entry.value.node }
-            })
+            }, serviceRanges: input.serviceRanges.map(\.description), programs: programs,
+            closedOverlays: closedOverlays.map(\.description))
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of non-worker Nodes count, and only outside the range.

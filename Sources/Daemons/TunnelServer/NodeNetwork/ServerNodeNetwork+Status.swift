@@ -26,7 +26,8 @@ extension ServerNodeNetwork {
         guard let table = self.routing.nodes?.current, var rows = self.deviceReport?.rows else { return [] }
         rows += self.knownAddresses(table, offline: offline).map { RouteRow($0) }
         rows += Self.untoldNodes(table).map { RouteRow(inNodeNetwork: $0.subject, via: nil, problem: $0) }
-        return rows + self.strayNodes.map { RouteRow($0) }
+        // A stray Node explains what the guard drops for it, so it comes first.
+        return self.strayNodes.map { RouteRow($0) } + rows
     }
 
     private var deviceReport: DeviceReport? {

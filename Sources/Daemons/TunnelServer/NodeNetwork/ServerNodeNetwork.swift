@@ -1,4 +1,5 @@
 import Addresses
+import ClusterAPI
 import ClusterRecords
 import Daemon
 import Glibc
@@ -227,8 +228,10 @@ struct ServerNodeNetwork: Sendable {
     private func refresh(
         _ nodes: NodeDirectory, _ device: NodeDevice, _ changes: inout NodeTableChanges, range: CIDR, obstacles: Obstacles
     ) {
-        let input = self.tableInput(range: range, earlier: device.assignment)
-        let change: NodeTableChanges.Change = changes.next(input, self.store.records)
+        // Read once: with the empty records of a new process in only one of the two, a stray Node would be forgotten.
+        let records: Records = self.store.records
+        let input = self.tableInput(range: range, records, earlier: device.assignment)
+        let change: NodeTableChanges.Change = changes.next(input, records)
         if case .table(let table) = change, let assignment = table.assignment, range.contains(assignment.address) {
             let known = Set(self.directory.knownPeers.servers.keys)
             device.set(device.assignment.map { assignment.remembering($0, input, knownServers: known) } ?? assignment)
@@ -251,7 +254,7 @@ struct ServerNodeNetwork: Sendable {
         self.announcer.announceClusterInfo(to: Array(workers.keys) + obstacles.keys)
     }
 
-    private func tableInput(range: CIDR, earlier: NodeAssignment?) -> NodeTable.Input {
+    private func tableInput(range: CIDR, _ records: Records, earlier: NodeAssignment?) -> NodeTable.Input {
         let routing = self.routing
         let settings = self.settings.current.kubernetes
         var input = NodeTable.Input(name: self.directory.name, range: range, addresses: [:])
@@ -277,19 +280,24 @@ struct ServerNodeNetwork: Sendable {
         input.internalIP = self.internalIP(among: input, or: earlier?.controller?.internalIP)
         input.clusterPorts = self.clusterSettings.current.settings.nodePorts ?? []
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
-        input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? self.store.records.isOn(byDefault: .podPorts)
+        input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? records.isOn(byDefault: .podPorts)
         input.lanHosts = self.clusterSettings.current.settings.lanHosts ?? []
         let pinnedPorts = Set(self.announcer.clusterInfo.pinned.map(\.port))
         input.apiserverPorts = pinnedPorts.subtracting([6_443]).sorted().map { PortRange($0...$0) }
-        input.podPorts = self.nodeDevice?.learned.podPorts ?? []
+        input.podPorts = self.nodeDevice?.podPorts ?? []
+        input.ownPrograms = self.nodeDevice?.learned.programs
+        input.programs = routing.nodes?.programs ?? [:]
+        let clusterIPs: [IPAddress] = routing.watcher?.withView { $0.services.objects.values.flatMap(\.clusterIPs) } ?? []
+        input.serviceRanges = clusterIPs.isEmpty ? earlier?.serviceRanges ?? [] : ServiceRanges.covering(clusterIPs)
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
-        let strays = StrayNodes(routing, self.store.records, earlier: earlier)
+        let strays = StrayNodes(routing, records, earlier: earlier)
         input.strayNodes = strays.guarded(answers: self.strayDialer.answers(of: strays.suspects))
         if input.nodes == nil, let earlier {
             input.strayNodes = earlier.controller?.strayNodes ?? [:]
             input.isDualStack = earlier.isDualStack
             input.ipv6InternalIPs = earlier.ipv6InternalIPs
             input.announced = earlier.announced
+            input.closedOverlays = earlier.closedOverlays
         }
         return input
     }

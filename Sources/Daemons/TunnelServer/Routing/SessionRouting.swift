@@ -120,6 +120,7 @@ final class SessionRouting {
         allowed.locator = self.details.place.flatMap { self.paths?.locator(seenAt: self.details.source, place: $0) }
         allowed.isOrdinaryNode = allowed.isNode && self.details.place?.nodeIP != nil
         if self.nodeAddress != nil, !allowed.isOrdinaryNode { allowed.sharedAddresses = self.sharedAddresses }
+        self.table.nodes?.set(programs: allowed.isOrdinaryNode ? self.claimed.device?.programs : nil, of: self.client)
         self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
         self.refused = refused

@@ -57,6 +57,9 @@ struct GuardDrops: Sendable {
         if isListed {
             return "the route into \(NodeNetworkSettings.interface) was missing or hidden; if it goes on, see ip rule"
         }
+        if key.kind == .overlay, input.assignment.closedOverlays.contains(key.destination) {
+            return "the overlay is sent to a worker's own address and not to its node address; run gotunnelctl doctor --nodes"
+        }
         if input.isController {
             return "this controller has neither a link nor a private route there; if that machine is in its private network, "
                 + "run ip route add \(key.destination) via ROUTER"

@@ -2,6 +2,7 @@ import Addresses
 import Foundation
 import Settings
 import StateFiles
+import TunnelWire
 
 /// `node-network.json` in the state directory. It also says that the kernel may have the device and its rules.
 package struct NodeAssignmentFile: Sendable {
@@ -33,11 +34,29 @@ package struct NodeAssignmentFile: Sendable {
         var callers: [String]?
         var peerAliases: [String]?
         var strayNodes: [String: String]?
+        var closedOverlays: [String]?
         var podCIDRs: [String]?
-        /// Missing in the file of a version before 0.8.0, which is how the migration knows that it is due.
-        var inheritedLANs: [String]?
+        /// Never read. Without it, 0.8.0 would open the machine's interfaces after a rollback.
+        var inheritedLANs: [String]? = []
         var neighbours: [String]?
-        var podPorts: [Int]?
+        var hasLinkedByVPN: Bool?
+        var serviceRanges: [String]?
+        var programs: StoredPrograms?
+        var hostPrograms: [String: StoredPrograms]?
+    }
+
+    private struct StoredPrograms: Codable, Sendable {
+        var tcp: [String]
+        var udp: [String]
+
+        init(_ ports: ProgramPorts) {
+            self.tcp = ports.tcp.map { PortRange($0).description }
+            self.udp = ports.udp.map { PortRange($0).description }
+        }
+
+        var ports: ProgramPorts {
+            ProgramPorts(tcp: self.tcp.compactMap { PortRange($0)?.numbers }, udp: self.udp.compactMap { PortRange($0)?.numbers })
+        }
     }
 
     private struct StoredRoute: Codable, Sendable {
@@ -94,7 +113,14 @@ package struct NodeAssignmentFile: Sendable {
                 assignment.ipv6InternalIPs[node] = address
             }
         }
-        return Contents(assignment: assignment, learned: Self.learned(in: document, role))
+        assignment.closedOverlays = (document.closedOverlays ?? document.strayNodes?.keys.sorted() ?? []).compactMap {
+            IPAddress($0)
+        }
+        assignment.serviceRanges = document.serviceRanges?.compactMap { CIDR($0) } ?? []
+        for (node, stored) in document.hostPrograms ?? [:] {
+            if let node = IPAddress(node) { assignment.programs[node] = stored.ports }
+        }
+        return Contents(assignment: assignment, learned: Self.learned(in: document))
     }
 
     private static func kind(in document: Document, _ role: Role) -> NodeAssignment.Kind {
@@ -117,7 +143,7 @@ package struct NodeAssignmentFile: Sendable {
         return .worker(portsByNode: portsByNode)
     }
 
-    private static func learned(in document: Document, _ role: Role) -> LearnedState {
+    private static func learned(in document: Document) -> LearnedState {
         var learned = LearnedState()
         learned.podCIDRs = document.podCIDRs?.compactMap { CIDR($0) } ?? []
         learned.gateway = document.gateway
@@ -127,9 +153,9 @@ package struct NodeAssignmentFile: Sendable {
                 gateways: Set(stored.gateways.compactMap { IPAddress($0) }))
         }
         learned.callers = Set(document.callers?.compactMap { IPAddress($0) } ?? [])
-        if role == .client { learned.inheritedLANs = document.inheritedLANs }
         learned.neighbours = Self.addresses(document.neighbours)
-        learned.podPorts = document.podPorts?.filter { (1...65_535).contains($0) } ?? []
+        learned.hasLinkedByVPN = document.hasLinkedByVPN ?? false
+        learned.programs = document.programs?.ports
         return learned
     }
 
@@ -176,11 +202,13 @@ package struct NodeAssignmentFile: Sendable {
             if !controller.strayNodes.isEmpty {
                 document.strayNodes = Dictionary(uniqueKeysWithValues: controller.strayNodes.map { ("\($0)", $1) })
             }
-            document.neighbours = learned.neighbours.map(\.description)
-            document.podPorts = learned.podPorts
-        } else {
-            document.inheritedLANs = learned.inheritedLANs
         }
+        document.neighbours = learned.neighbours.map(\.description)
+        document.closedOverlays = assignment.closedOverlays.map(\.description)
+        document.serviceRanges = assignment.serviceRanges.map(\.description)
+        document.hasLinkedByVPN = learned.hasLinkedByVPN
+        document.programs = learned.programs.map(StoredPrograms.init)
+        document.hostPrograms = Dictionary(uniqueKeysWithValues: assignment.programs.map { ("\($0)", StoredPrograms($1)) })
         try self.file.save(document, isIndented: false)
     }
 

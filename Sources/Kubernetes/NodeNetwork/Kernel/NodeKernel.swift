@@ -82,6 +82,19 @@ package struct NodeKernel: Sendable {
         try Self.set(routes: routes, rules: family.routing.rules, plan.family, plan.tables.all)
     }
 
+    /// Makes the workers' ranges unreachable. The routes into the device replace these.
+    static func closeRanges(of state: KernelState) throws(KernelError) {
+        let socket = try NetlinkSocket(NETLINK_ROUTE)
+        for range in [state.ipv4, state.ipv6].flatMap({ $0?.list.ranges(.nodeCIDR) ?? [] }) {
+            var route = Route(destination: range, table: Route.mainTable, metric: NodeRouteTables.metric)
+            route.isUnreachable = true
+            // The other errors mean that the machine has no IPv6.
+            try socket.change(
+                route.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_EXCL), to: "close \(range)", unless: EEXIST, EACCES,
+                ENODEV, EOPNOTSUPP)
+        }
+    }
+
     static func refusedPorts() throws(KernelError) -> [TransportPort: Int] {
         var counts: [TransportPort: Int] = [:]
         for transport in NodeRules.refusedTransports {

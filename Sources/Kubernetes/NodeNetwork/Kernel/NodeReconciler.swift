@@ -62,7 +62,7 @@ struct NodeReconciler: Sendable {
     private var attached: UInt32?
     private(set) var kernel = NodeKernel()
     private var cgroups = PodCgroups()
-    private var listedPodPorts: ListedPodPorts?
+    private var programs: ProgramWatch?
     private var upstreams = ProxyUpstreams(user: getuid())
     private var survey: Survey?
     /// Nil after a failure, so that everything is repeated.
@@ -81,13 +81,12 @@ struct NodeReconciler: Sendable {
     /// - Parameter opened: gets the file descriptor if the device had to be opened, even if a later step fails.
     mutating func enforce(_ given: NodeInput, hasLink: Bool, opened: inout DeviceWriter?) throws(KernelError) -> Applied {
         var input: NodeInput = given
-        self.readPodPorts(into: &input)
+        self.readPorts(into: &input)
         input.proxyUpstreams = self.proxyUpstreams(hasLink: hasLink)
         input.matchesSockets = NodeKernel.matchesSockets
         input.matchesRoutes = NodeKernel.matchesRoutes
         let hasNewFacts: Bool = try self.refreshSurvey(for: input)
         guard let survey else { throw KernelError("the machine's routes have not been read") }
-        if input.learned.inheritedLANs == nil { input.learned.inheritedLANs = InheritedLANs.find(input, survey.facts) }
         if let applied, !hasNewFacts, applied.state.input == input, !Self.mayGainIPv6(applied) {
             try self.kernel.enforce(applied.state.ruleset)
             return applied
@@ -98,6 +97,22 @@ struct NodeReconciler: Sendable {
         return applied
     }
 
+    /// Leaves the kernel as a daemon would that has died, without taking a packet. See `NodeProtection`.
+    mutating func protect(_ given: NodeInput) throws(KernelError) {
+        var input: NodeInput = given
+        input.matchesSockets = NodeKernel.matchesSockets
+        input.matchesRoutes = NodeKernel.matchesRoutes
+        _ = try self.refreshSurvey(for: input)
+        guard let survey else { throw KernelError("the machine's routes have not been read") }
+        let state = KernelState(input, ipv4: survey.ipv4, ipv6: survey.ipv6)
+        try self.kernel.enforce(state.ruleset)
+        // The routes of other machines need their InternalIP, which they may not have yet.
+        guard input.isWorker else { return try NodeKernel.closeRanges(of: state) }
+        var opened: DeviceWriter?
+        defer { if let opened { close(opened.descriptor) } }
+        _ = try self.apply(state, opened: &opened)
+    }
+
     /// No event on the watchlist tells that the sysctl `disable_ipv6` was cleared.
     private static func mayGainIPv6(_ applied: Applied) -> Bool {
         guard applied.state.ipv6 != nil, applied.ipv6Problem != nil else { return false }
@@ -105,24 +120,26 @@ struct NodeReconciler: Sendable {
     }
 
     /// The kernel announces no new listener. Without its modules for ss(8), no port is opened.
-    private mutating func readPodPorts(into input: inout NodeInput) {
+    private mutating func readPorts(into input: inout NodeInput) {
         let assignment: NodeAssignment = input.assignment
-        guard assignment.opensPodPorts else {
-            self.listedPodPorts = nil
-            input.learned.podPorts = []
-            return
-        }
-        let sockets: [BoundSocket] = (try? BoundSocket.all()) ?? []
+        let stored: ProgramPorts? = input.learned.programs.take()
+        guard assignment.opensPodPorts || !input.isWorker, let listeners = try? BoundSocket.all(.tcp) else { return }
+        let datagramSockets: [BoundSocket]? = try? BoundSocket.all(.udp)
+        let sockets: [BoundSocket] = listeners + (datagramSockets ?? [])
         let addresses = Set([assignment.address, assignment.controller?.internalIP, assignment.ipv6?.address].compactMap(\.self))
         let pods: Set<UInt64> = self.cgroups.pods(among: Set(sockets.map(\.cgroup)))
-        input.podPorts = PodPorts.select(from: sockets, at: addresses, pods: pods)
-        guard input.isController else { return }
-        var listed: ListedPodPorts = self.listedPodPorts ?? ListedPodPorts(stored: input.learned.podPorts, now: .now)
-        listed.update(
-            listening: Set(input.podPorts.map(\.number)), taken: PodPorts.ofMachine(among: sockets, at: addresses, pods: pods),
-            now: .now)
-        self.listedPodPorts = listed
-        input.learned.podPorts = listed.numbers
+        if assignment.opensPodPorts { input.podPorts = PodPorts.select(from: sockets, at: addresses, pods: pods) }
+        guard !input.isWorker else { return }
+        var programs: ProgramWatch = self.programs ?? ProgramWatch(stored: stored, now: .now)
+        let silent: Set<Int> = programs.portsWithoutListener(among: listeners)
+        let connections: [SocketEntry] = silent.isEmpty ? [] : (try? SocketEntry.all(.tcp, in: [.established])) ?? []
+        let open: [BoundSocket] = connections.filter { silent.contains($0.local.port) }.map {
+            BoundSocket(.tcp, $0.local.address, port: $0.local.port, cgroup: $0.cgroup)
+        }
+        programs.update(
+            PodPorts.reachable(sockets + open, at: addresses), pods: pods, listsUDP: datagramSockets != nil, now: .now)
+        self.programs = programs
+        input.learned.programs = programs.ports
     }
 
     private mutating func proxyUpstreams(hasLink: Bool) -> Set<SocketEntry.End> {

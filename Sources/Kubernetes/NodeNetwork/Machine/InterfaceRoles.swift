@@ -25,17 +25,9 @@ struct InterfaceRoles: Sendable, Equatable {
         /// the node address 198.19.0.7. If it is another program's, the machines behind it count as pods and may enter the
         /// cluster, until `kubernetes.interfaces` lists it as `outside`.
         case overlay
-        /// See `InheritedLANs`.
-        case inherited
+        /// A bridge whose ports all lead to containers, such as a Docker network with a name of its own.
+        case containerBridge
         case unknown
-    }
-
-    /// Who counts as the cluster's own network on an outside interface of a controller or an ordinary Node.
-    enum OwnNetwork: Sendable {
-        case nobody
-        case privateSources
-        /// Private sources, and those in 100.64.0.0/10, where VPNs such as Tailscale have their addresses.
-        case vpn
     }
 
     struct Entry: Sendable, Equatable {
@@ -45,7 +37,6 @@ struct InterfaceRoles: Sendable, Equatable {
         let hasRouter: Bool
         /// Whether it has an address or a router. A bridge's ports and a pod's veth have neither.
         let isConnected: Bool
-        let ownNetwork: OwnNetwork
 
         /// The role that the operator may well want in place of `outside`; nil if that is certain enough.
         var likelyRole: InterfaceRole? {
@@ -97,7 +88,7 @@ struct InterfaceRoles: Sendable, Equatable {
             if let known { return (.containers, .runtime(known.owner)) }
             if withPodRange.contains(name) { return (.pods, .podRange) }
             if overlays.contains(name) { return (.pods, .overlay) }
-            if input.learned.inheritedLANs?.contains(name) ?? false { return (.lan, .inherited) }
+            if facts[0].containerBridges.contains(name) { return (.containers, .containerBridge) }
             return (.outside, .unknown)
         }
 
@@ -105,11 +96,8 @@ struct InterfaceRoles: Sendable, Equatable {
         let names: Set<String> = connected.union(facts[0].interfaceNames.values)
         self.entries = names.subtracting(["lo", NodeNetworkSettings.interface]).sorted().map { name in
             let (role, reason): (InterfaceRole, Reason) = classify(name)
-            let mayBeOwnNetwork: Bool = !input.isWorker && connected.contains(name) && [.router, .unknown].contains(reason)
             return Entry(
-                name: name, role: role, reason: reason, hasRouter: routers.contains(name), isConnected: connected.contains(name),
-                ownNetwork: mayBeOwnNetwork
-                    ? OwnNetwork(facts[0].addresses(of: name), hasRouter: routers.contains(name)) : .nobody)
+                name: name, role: role, reason: reason, hasRouter: routers.contains(name), isConnected: connected.contains(name))
         }
         self.matches = Self.matches(for: self.entries, stated: stated)
     }
@@ -150,26 +138,6 @@ struct InterfaceRoles: Sendable, Equatable {
     }
 }
 
-extension InterfaceRoles.OwnNetwork {
-    /// Guesses from an interface's addresses whether the machines there belong to the cluster's own network.
-    ///
-    /// - 10.0.0.11 alone shows a private network, so private sources may route into the cluster.
-    /// - 192.168.130.5 beside 203.0.113.11 does not: at some hosters, all customers share 192.168.128.0/17 on their public line.
-    /// - 100.101.102.103 is a VPN's address if the interface has no router, and otherwise a carrier's.
-    ///
-    /// If the guess is too strict, the connections that other machines than Nodes route through this one are dropped. If it is
-    /// too generous, as in an office LAN with guests, those can reach pods and workers. `kubernetes.interfaces` corrects either.
-    fileprivate init(_ addresses: [IPAddress], hasRouter: Bool) {
-        if addresses.contains(where: \.isPublicIPv4) {
-            self = .nobody
-        } else if !hasRouter, addresses.contains(where: CIDR.sharedAddresses.contains) {
-            self = .vpn
-        } else {
-            self = addresses.contains(where: \.isPrivateOrUniqueLocal) ? .privateSources : .nobody
-        }
-    }
-}
-
 extension InterfaceRoles.Reason: CustomStringConvertible {
     var description: String {
         switch self {
@@ -178,7 +146,7 @@ extension InterfaceRoles.Reason: CustomStringConvertible {
         case .router: "has a router"
         case .podRange: "has the pods' range"
         case .overlay: "leads to other Nodes"
-        case .inherited: "kept from before version 0.8.0"
+        case .containerBridge: "has only containers"
         case .unknown: "not listed"
         }
     }

@@ -61,13 +61,19 @@ struct MachineFacts: Sendable, Equatable {
     let routerInterfaces: [String]
     /// Of both families. Sorted by name.
     let tunnelDevices: [TunnelDevice]
+    /// The bridges without a known name whose ports all lead to containers. Sorted.
+    let containerBridges: [String]
     /// The routes of `cilium_host` that contain its own address, and so lead to this Node's pods.
     let ciliumPodRanges: [CIDR]
     /// The default routes, and those that overlap a `Watchlist`.
     let routes: [OwnRoute]
     let defaultRoute: DefaultRoute
+    /// The address that a packet for the internet gets.
+    let defaultSource: IPAddress?
     /// The links' addresses to which the kernel takes a default route, each with that route.
     let linksByDefaultRoute: [IPAddress: DefaultRouteEntry]
+    /// Whether the route to a link's address leads into a VPN.
+    let linksByVPN: Bool
     let connectivity: Connectivity
     let otherRules: OtherRules
 
@@ -97,9 +103,11 @@ struct MachineFacts: Sendable, Equatable {
         return MachineFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             routerInterfaces: Set(self.routerInterfaces + earlier.routerInterfaces).sorted(), tunnelDevices: self.tunnelDevices,
-            ciliumPodRanges: self.ciliumPodRanges,
+            containerBridges: self.containerBridges, ciliumPodRanges: self.ciliumPodRanges,
             routes: (earlier.routes + self.routes).withoutDuplicates(), defaultRoute: self.defaultRoute,
-            linksByDefaultRoute: earlier.linksByDefaultRoute, connectivity: .offline, otherRules: self.otherRules)
+            defaultSource: self.defaultSource,
+            linksByDefaultRoute: earlier.linksByDefaultRoute, linksByVPN: earlier.linksByVPN, connectivity: .offline,
+            otherRules: self.otherRules)
     }
 }
 

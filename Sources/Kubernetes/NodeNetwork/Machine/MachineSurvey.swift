@@ -8,12 +8,15 @@ struct MachineSurvey {
     static let exemptFlow = Route.Flow(udpPort: AdmittedTraffic.dnsPort)
     /// Each of the machine's IPv6 addresses costs a request.
     private static let sourceLimit: Int = 16
+    private static let vpnKinds: Set<String> = ["tun", "wireguard", "amneziawg", "ovpn", "ovpn-dco", "xfrm", "vti"]
 
     private let input: NodeInput
     private let watchlist: Watchlist
     private let device: UInt32?
     private let interfaceNames: [UInt32: String]
     private let tunnelDevices: [MachineFacts.TunnelDevice]
+    private let vpnDevices: Set<UInt32>
+    private let containerBridges: [String]
     private let ciliumPodRanges: [CIDR]
     private let networks: MachineNetworks
     /// Other programs' routes that are on the watchlist, in all tables.
@@ -40,6 +43,9 @@ struct MachineSurvey {
         self.device = device
         self.interfaceNames = Dictionary(interfaces.map { ($0.index, $0.name) }) { $1 }
         self.tunnelDevices = interfaces.compactMap(MachineFacts.TunnelDevice.init).sorted { $0.name < $1.name }
+        self.vpnDevices = Set(interfaces.filter { Self.vpnKinds.contains($0.kind) }.map(\.index))
+        self.containerBridges = Interface.containerBridges(among: interfaces).map(\.name)
+            .filter { KnownInterface.named($0) == nil }.sorted()
         self.ciliumPodRanges = ciliumPodRanges
         self.networks = networks
         self.routes = routes
@@ -51,10 +57,12 @@ struct MachineSurvey {
         let tables: Set<UInt32> = Set(rules.compactMap(\.table)).union([Route.mainTable])
         let routes: [Route] = self.routes.filter { AddressFamily($0.destination.network) == family && tables.contains($0.table) }
         var hasRouteToLink: Bool = false
+        var linksByVPN: Bool = false
         var linksByDefaultRoute: [IPAddress: DefaultRouteEntry] = [:]
         for link in self.input.links.addresses {
             guard let route = try self.ownRoute(to: link, Self.exemptFlow) else { continue }
             hasRouteToLink = true
+            if route.exits.contains(where: self.vpnDevices.contains) { linksByVPN = true }
             guard AddressFamily(link) == family, route.destination.isDefault else { continue }
             linksByDefaultRoute[link] = DefaultRouteEntry(
                 table: route.table, length: route.destination.length, interfaces: Set(self.names(of: route.exits)),
@@ -70,10 +78,11 @@ struct MachineSurvey {
         return MachineFacts(
             networks: self.networks, interfaceNames: self.interfaceNames,
             routerInterfaces: self.names(of: defaultExits + self.networks.interfacesWithGateway),
-            tunnelDevices: self.tunnelDevices,
+            tunnelDevices: self.tunnelDevices, containerBridges: self.containerBridges,
             ciliumPodRanges: self.ciliumPodRanges.filter { AddressFamily($0.network) == family },
             routes: inEffect.withoutDuplicates(),
-            defaultRoute: try self.defaultRoute(family), linksByDefaultRoute: linksByDefaultRoute,
+            defaultRoute: try self.defaultRoute(family), defaultSource: try Route.lookUp(family.anyOnTheInternet)?.source,
+            linksByDefaultRoute: linksByDefaultRoute, linksByVPN: linksByVPN,
             connectivity: isOnline ? .online : .neverOnline,
             otherRules: self.summary(of: rules, routes: routes, assignment))
     }

@@ -9,7 +9,7 @@ enum PodPorts {
     private static let controlPlane: Set<Int> = [2_379, 2_380, 2_381, 10_257, 10_259]
     /// A UDP socket from this port on is taken for a client's, which changes with every DNS query. A pod that does serve there,
     /// as WireGuard does at 51820, stays closed until `allow_ports` lists the port.
-    private static let firstEphemeralPort: Int = 32_768
+    static let firstEphemeralPort: Int = 32_768
 
     /// Sorted.
     /// - Parameter addresses: those at which workers reach the machine.
@@ -24,11 +24,11 @@ enum PodPorts {
     }
 
     /// The ports of the machine's own programs.
-    static func ofMachine(among sockets: [BoundSocket], at addresses: Set<IPAddress>, pods: Set<UInt64>) -> Set<Int> {
+    private static func ofMachine(among sockets: [BoundSocket], at addresses: Set<IPAddress>, pods: Set<UInt64>) -> Set<Int> {
         Set(Self.reachable(sockets, at: addresses).filter { !pods.contains($0.cgroup) }.map(\.port))
     }
 
-    private static func reachable(_ sockets: [BoundSocket], at addresses: Set<IPAddress>) -> [BoundSocket] {
+    static func reachable(_ sockets: [BoundSocket], at addresses: Set<IPAddress>) -> [BoundSocket] {
         sockets.filter { $0.address.isAny || addresses.contains($0.address) }
     }
 }

@@ -41,7 +41,7 @@ extension CIDR {
     static let privateRanges: [CIDR] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"].compactMap { CIDR($0) }
 
     /// IPv4 comes before IPv6, and a range before those within it.
-    static func precedes(_ one: CIDR, _ other: CIDR) -> Bool {
+    package static func precedes(_ one: CIDR, _ other: CIDR) -> Bool {
         guard one.network != other.network else { return one.length < other.length }
         guard one.network.isIPv6 == other.network.isIPv6 else { return other.network.isIPv6 }
         return one.network.bytes.lexicographicallyPrecedes(other.network.bytes)

@@ -9,9 +9,10 @@ struct Watchlist: Sendable {
 
     init(_ input: NodeInput) {
         let assignments: [NodeAssignment] = [input.assignment, input.assignment.ipv6].compactMap(\.self)
-        var addresses: [IPAddress] = assignments.flatMap(\.nonWorkers) + input.links.addresses
+        var addresses: [IPAddress] = assignments.flatMap(\.nonWorkers) + input.links.addresses + input.assignment.closedOverlays
         addresses += AddressFamily.all(hasIPv6: true).map(\.anyOnTheInternet)
-        let ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range) + input.statedPodCIDRs
+        var ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range) + input.statedPodCIDRs
+        if input.isWorker { ranges += input.assignment.serviceRanges }
         self.ranges = RangeSet(ranges + addresses.map { CIDR($0) })
     }
 
@@ -27,10 +28,20 @@ struct Watchlist: Sendable {
         case .address(let address, _) where address.interface == device: return true
         case .interface(let interface) where MachineFacts.TunnelDevice(interface) != nil: return true
         case .interface(let interface) where facts.contains(where: { Self.matters(interface.name, to: $0) }): return true
+        case .interface(let port) where facts.contains(where: { Self.mayChangeRoleOfBridge(port, $0) }): return true
         case .route(let route, _) where self.includes(route): return true
         case .route(let route, _) where facts.contains(where: { Self.leadsToCiliumsPods(route, $0) }): return true
         case .address, .interface, .route: return facts.contains { $0.networks.areChanged(by: event) }
         }
+    }
+
+    /// A further veth does not change a bridge of containers.
+    private static func mayChangeRoleOfBridge(_ port: Interface, _ facts: MachineFacts) -> Bool {
+        guard let bridge = port.master.flatMap({ facts.interfaceNames[$0] }), KnownInterface.named(bridge) == nil else {
+            return false
+        }
+        guard port.kind == "veth" else { return facts.containerBridges.contains(bridge) }
+        return !facts.containerBridges.contains(bridge) && !facts.routerInterfaces.contains(bridge)
     }
 
     private static func leadsToCiliumsPods(_ route: Route, _ facts: MachineFacts) -> Bool {

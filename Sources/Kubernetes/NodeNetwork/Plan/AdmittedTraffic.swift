@@ -18,6 +18,19 @@ struct Traffic: Sendable, Hashable {
         }
     }
 
+    func includes(udpPort port: Int) -> Bool { self.transport == .udp && self.ports?.contains(port) ?? true }
+
+    /// The parts that remain without the other's ports.
+    func subtracting(_ other: Traffic) -> [Traffic] {
+        guard let ports, let removed = other.ports, other.transport == self.transport, ports.overlaps(removed) else {
+            return [self]
+        }
+        let parts: [(first: Int, last: Int)] = [
+            (ports.lowerBound, removed.lowerBound - 1), (removed.upperBound + 1, ports.upperBound),
+        ]
+        return parts.filter { $0.first <= $0.last }.map { Traffic(self.transport, $0.first...$0.last) }
+    }
+
     var match: Ruleset.Rule { [.transport(self.transport)] + (self.ports.map { [.destinationPort($0)] } ?? []) }
 
     /// The match for the port that a connection had before DNAT.
@@ -33,6 +46,7 @@ package enum AdmittedTraffic {
     /// BGP, Cilium's health checks, Typha, the apiserver and the kubelet.
     static let nodePorts: [Int] = [179, 4_240, 5_473, 6_443, 10_250]
     static let dnsPort: Int = 53
+    static let dns: [Traffic] = [.udp, .tcp].map { Traffic($0, Self.dnsPort...Self.dnsPort) }
 
     static let overlays: [Traffic] = Self.overlayPorts.map { Traffic(.udp, $0...$0) } + [Traffic(.ipip)]
 

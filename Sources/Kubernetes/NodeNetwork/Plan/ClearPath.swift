@@ -60,6 +60,9 @@ extension NodePlan {
         }
     }
 
+    /// The part of `privateNetwork` that does not depend on the default route.
+    var routedNetwork: [ClearPath] { ClearPath.of(self.facts.specificRoutes, to: self.privateParts) }
+
     /// Returns the controllers' addresses to dial in order to learn whether the default route leads through a shared network.
     ///
     /// In a cloud, only the default route may lead from 10.128.0.11/32 to the controller 10.128.0.12, just as from a controller
@@ -71,7 +74,7 @@ extension NodePlan {
 
     /// The controllers that no specific private route leads to, and that have not answered over the default route.
     private func distant(among controllers: [IPAddress]) -> [IPAddress] {
-        let near = RangeSet(ClearPath.of(self.facts.specificRoutes, to: self.privateParts).flatMap(\.destinations))
+        let near = RangeSet(self.routedNetwork.flatMap(\.destinations))
         let answered: [IPAddress] = self.input.learned.neighbours + self.input.assignment.inIPv6(self.input.learned.neighbours)
         return controllers.filter { !near.contains($0) && !answered.contains($0) }
     }

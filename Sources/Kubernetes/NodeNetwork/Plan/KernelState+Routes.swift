@@ -47,22 +47,13 @@ extension NodePlan {
         }
     }
 
-    /// The interfaces that have their role from `InheritedLANs`, and those that cannot have the role that the file
-    /// states.
+    /// The interfaces that cannot have the role that the file states.
     fileprivate var reportedInterfaces: [NodeRoute] {
         self.roles.entries.filter(\.isConnected).compactMap { entry in
-            var reason: String?
-            if entry.reason == .inherited {
-                // A controller shows only the first 200 bytes of a finding.
-                reason =
-                    "may route into the cluster, as before 0.8.0; if you want that, "
-                    + "\(NodeRoute.advice(toList: entry.name, as: .lan)); if not, list it as outside"
-            } else if let stated = self.input.statedRoles[InterfacePattern(entry.name)], stated != entry.role {
-                reason =
-                    "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); "
-                    + "remove it from kubernetes.interfaces"
-            }
-            return reason.map { NodeRoute(.other("from \(entry.name)", via: .interface), .interfaceRole, $0) }
+            guard let stated = self.input.statedRoles[InterfacePattern(entry.name)], stated != entry.role else { return nil }
+            let reason: String =
+                "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); remove it from kubernetes.interfaces"
+            return NodeRoute(.other("from \(entry.name)", via: .interface), .interfaceRole, reason)
         }
     }
 
@@ -79,7 +70,7 @@ extension NodePlan {
     }
 
     fileprivate func reportedNodes(misrouted: [CIDR: String]) -> [NodeRoute] {
-        let links: [IPAddress] = self.input.links.addresses
+        let links: Set<IPAddress> = self.input.links.callers.union(self.input.links.addresses)
         return self.otherNodes.map { node in
             guard !self.localAddresses.contains(node) else {
                 // A reinstalled agent of k3s registers with the LAN address, and so looks like another Node.

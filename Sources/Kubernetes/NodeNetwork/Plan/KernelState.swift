@@ -14,9 +14,10 @@ import Netlink
 // The invariants, which hold also while no daemon runs:
 //
 // - What the list selects enters the device or is dropped. Each exception is a `ClearPath`, the fallback route or a link's address.
-// - A connection that began in the tunnel stays there or is dropped, and no other enters it. Only the lookups of step 1 and unanswered packets choose a way.
+// - A connection that began in the tunnel stays there or is dropped. One that the list selects, and that began outside, is reset.
 // - A destination has one route into the device.
-// - From an interface whose role is `outside`, only replies and Services enter the device or the overlay; see `NodeRules+Entry`.
+// - From an interface whose role is `outside`, only replies and published Services enter the device or the overlay; see
+//   `NodeRules+Entry`. What an overlay unwraps has the rights of its sender; see `NodeRules+Overlay`.
 
 /// All that the node network wants of the kernel. Pure.
 struct KernelState: Sendable {

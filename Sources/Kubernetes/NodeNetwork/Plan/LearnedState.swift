@@ -1,9 +1,14 @@
 import Addresses
+import TunnelWire
 
 /// What a machine has found out by itself, and would be wrong without after a restart. It is stored beside the `NodeAssignment`.
 package struct LearnedState: Sendable, Equatable {
     /// Those of this machine's Node. Sorted.
     var podCIDRs: [CIDR] = []
+    /// The private InternalIPs at which a controller has answered over this machine's default route. Sorted.
+    var neighbours: [IPAddress] = []
+    /// See `ProgramWatch`. Nil on a worker, and if the kernel does not list its sockets.
+    package internal(set) var programs: ProgramPorts?
 
     // MARK: On a client
 
@@ -11,17 +16,10 @@ package struct LearnedState: Sendable, Equatable {
     package internal(set) var gateway: String?
     /// The last default route that has carried a link to a private address.
     var provenDefaultRoute: DefaultRouteEntry?
+    /// Whether a link's route has ever led into a VPN. That route is gone just when the VPN has to connect again.
+    var hasLinkedByVPN: Bool = false
     /// The last `NodeInput.Links.callers` of a dialled worker.
     package internal(set) var callers: Set<IPAddress> = []
-    /// See `InheritedLANs`. Nil while the machine has not linked since it ran a version before 0.8.0.
-    var inheritedLANs: [String]? = []
-
-    // MARK: On a controller
-
-    /// The private InternalIPs at which another controller has answered over this machine's default route. Sorted.
-    var neighbours: [IPAddress] = []
-    /// See `ListedPodPorts`.
-    package internal(set) var podPorts: [Int] = []
 
     /// An answer says nothing of a controller that is gone, or once this one has moved.
     mutating func forgetNeighbours(between old: NodeAssignment?, and new: NodeAssignment) {

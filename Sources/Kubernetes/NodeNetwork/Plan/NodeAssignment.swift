@@ -46,6 +46,8 @@ package struct NodeAssignment: Sendable, Equatable {
     package var controllers: [IPAddress] = []
     /// By the address that a Node's overlay announces in its place, the Node's InternalIP or node address.
     package var announced: [IPAddress: IPAddress] = [:]
+    /// The addresses of both families at which an overlay would reach a worker past the tunnel. Sorted.
+    package var closedOverlays: [IPAddress] = []
     /// `allow_ports` of the cluster settings.
     package var clusterPorts: [PortRange] = []
     /// `pod_ports` of the cluster settings.
@@ -56,6 +58,10 @@ package struct NodeAssignment: Sendable, Equatable {
     package var podRanges: [CIDR] = []
     /// `lan_hosts` of the cluster settings.
     package var lanHosts: [LANHost] = []
+    /// Ranges that have all ClusterIPs, of both families.
+    package var serviceRanges: [CIDR] = []
+    /// On a worker: what those of `nonWorkers` that run a daemon have said of their own programs.
+    package var programs: [IPAddress: ProgramPorts] = [:]
     /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
     /// The IPv6 InternalIPs of `nonWorkers`, by their IPv4 addresses.
@@ -97,6 +103,7 @@ package struct NodeAssignment: Sendable, Equatable {
         ipv6.controllers = self.inIPv6(self.controllers)
         ipv6.clusterPorts = self.clusterPorts
         ipv6.opensPodPorts = self.opensPodPorts
+        for (node, address) in self.ipv6InternalIPs { ipv6.programs[address] = self.programs[node] }
         return ipv6
     }
 

@@ -85,6 +85,8 @@ package struct NodeInput: Sendable, Equatable {
     var isOrdinaryNode: Bool { self.assignment.isOrdinaryNode }
     var isWorker: Bool { self.assignment.isWorker }
 
+    var podPortNumbers: [Int] { self.podPorts.map(\.number).withoutDuplicates() }
+
     var podRanges: OwnPodRanges { OwnPodRanges(podCIDRs: self.learned.podCIDRs, stated: self.statedPodCIDRs) }
 
     /// A worker's address in each family. Empty on other machines, whose addresses also serve other purposes.
@@ -93,6 +95,10 @@ package struct NodeInput: Sendable, Equatable {
     /// The mark with which nftables sends a worker's packet into the device.
     var deviceMark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
     var linkMark: UInt32 { LinkMark.value(self.intercept) }
+    /// The bits that an overlay's packet gets for its sender, and that the packet inside keeps. Other programs use the lowest bits
+    /// for providers, and those from 0x80 on for CNIs.
+    var workerMark: UInt32 { self.intercept.mark &+ 0x20 }
+    var strangerMark: UInt32 { self.intercept.mark &+ 0x40 }
     /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
     static let kubeProxyMark: UInt32 = 0x4000
 }

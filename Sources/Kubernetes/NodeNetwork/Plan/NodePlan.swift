@@ -123,6 +123,25 @@ package struct NodePlan: Sendable {
     /// On a worker: its own addresses that another Node has as its InternalIP.
     var sharedAddresses: [IPAddress] { self.input.isWorker ? self.assignment.nonWorkers.filter(self.facts.networks.has) : [] }
 
+    // MARK: ClusterIPs
+
+    /// Where this worker's pods have their addresses, as far as it knows. Cilium's never send a ClusterIP to the kernel.
+    var podsBehindKubeProxy: [CIDR] {
+        guard self.input.isWorker, !self.facts.hasCilium else { return [] }
+        let pools: [CIDR] = self.facts.hasCNIWithOwnPools ? self.input.assignment.podRanges : []
+        return (self.input.podRanges.known(on: self.facts) + pools).filter { AddressFamily($0.network) == self.family }
+    }
+
+    /// While kube-proxy has no rule for a ClusterIP, as after `nft flush ruleset`, the pods' packets for it would follow the
+    /// default route. These are the ranges for which they are routed into the device instead, and dropped.
+    var defaultRoutedServices: [CIDR] {
+        guard !self.podsBehindKubeProxy.isEmpty else { return [] }
+        let others: [CIDR] = self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range)
+        let taken = RangeSet(others + self.machines.map { CIDR($0) })
+        return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
+            .flatMap { $0.subtracting(taken.intersection($0)) }
+    }
+
     // MARK: Without a route
 
     /// The controller that can carry the packets of a server or an ordinary Node while its device has no carrier.
@@ -134,6 +153,9 @@ package struct NodePlan: Sendable {
     /// A program's connection to a Service must find some route before kube-proxy can rewrite its destination. While the uplink is
     /// down, programs must see that they have none: a socket would keep the node address as its source.
     var needsLastResort: Bool { self.input.isWorker && self.facts.connectivity == .online && self.facts.defaultRoute != .present }
+
+    /// The source that the worker's datagrams for `lan_hosts` have until they are masqueraded; nil without a default route.
+    var datagramSource: IPAddress? { self.facts.defaultRoute == .present ? self.facts.defaultSource : nil }
 
     /// Whether replies from the device get its mark. `rp_filter` drops a reply to a pod unless it finds a route to the source,
     /// and behind `unreachable default` it finds one only by that mark. A rule without a mark would also take connections that

@@ -1,7 +1,7 @@
 import Netlink
 import Settings
 
-/// The node network's routing tables, which follow that of interception. A destination is in only one of them, because the kernel
+/// The node network's routing tables, which follow that of interception. A packet leaves by only one route for its destination, because the kernel
 /// keeps a learned path MTU with the route.
 struct NodeRouteTables {
     /// Route metrics that distinguish the node network's routes from other programs'.
@@ -15,6 +15,8 @@ struct NodeRouteTables {
     var admittedPorts: UInt32 { self.allPorts - 1 }
     /// The table with a default route, for a worker that has none of its own.
     var lastResort: UInt32 { self.allPorts + 1 }
+    /// A worker that has one uses that table for its own datagrams to `lan_hosts`.
+    var datagrams: UInt32 { self.lastResort }
     /// The table for the other destinations, such as `lan_hosts`, each of which lists its own ports.
     var listedPorts: UInt32 { self.allPorts + 2 }
     var all: ClosedRange<UInt32> { self.admittedPorts...self.listedPorts }

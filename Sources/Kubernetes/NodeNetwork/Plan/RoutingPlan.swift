@@ -13,7 +13,7 @@ struct RoutingPlan: Sendable {
 
     init(_ plan: NodePlan, _ list: TunnelList) {
         let tables: [UInt32: [CIDR]] = Self.destinations(plan, list)
-        self.routes = Self.routes(to: tables, plan)
+        self.routes = Self.routes(to: tables, plan) + Self.datagramRoutes(plan, list)
         self.rules = RuleList(plan: plan, list: list, destinations: tables).all.map { original in
             var rule: RoutingRule = original
             rule.family = plan.family
@@ -23,15 +23,15 @@ struct RoutingPlan: Sendable {
 
     /// By table, without the empty ones.
     private static func destinations(_ plan: NodePlan, _ list: TunnelList) -> [UInt32: [CIDR]] {
-        let unreachable: [CIDR] = list.ranges(.unreachableNodes)
-        let isUnreachable = Set(unreachable)
         let lanHosts: [CIDR] = list.entries.filter { $0.lanHost != nil }.flatMap(\.ranges)
+        let announced: [CIDR] = list.announced.keys.map { CIDR($0) }.sorted(by: CIDR.precedes)
         let tables: [UInt32: [CIDR]] = [
             // Routing daemons and operators look for node_cidr here.
             Route.mainTable: list.ranges(.nodeCIDR),
-            plan.tables.allPorts: list.ranges(.nodeCIDR) + unreachable,
-            plan.tables.admittedPorts: list.ranges(.allNodes).filter { !isUnreachable.contains($0) },
-            plan.tables.listedPorts: list.ranges(.routers) + lanHosts.withoutDuplicates(),
+            plan.tables.allPorts: list.ranges(.nodeCIDR) + list.ranges(.wholeNodes),
+            plan.tables.admittedPorts: list.ways.partial.map { CIDR($0) },
+            plan.tables.listedPorts: (list.ranges(.routers) + lanHosts + announced + plan.defaultRoutedServices)
+                .withoutDuplicates(),
             plan.tables.lastResort: plan.needsLastResort ? [plan.family.everything] : [],
         ]
         return tables.filter { !$0.value.isEmpty }
@@ -54,6 +54,14 @@ struct RoutingPlan: Sendable {
         let workers = RangeSet(all.map(\.destination))
         let addresses: [IPAddress] = peers.map { plan.family == .ipv4 ? $0.ip : $0.uniqueLocal.ip }.filter(workers.contains)
         return addresses.map { route(to: CIDR($0), in: plan.tables.allPorts) } + fallbacks
+    }
+
+    /// See `RuleList.datagrams`.
+    private static func datagramRoutes(_ plan: NodePlan, _ list: TunnelList) -> [Route] {
+        guard let source = plan.datagramSource else { return [] }
+        return list.carriedLANHosts.flatMap(\.entry.ranges).withoutDuplicates().map {
+            Route(destination: $0, table: plan.tables.datagrams, metric: NodeRouteTables.metric, source: source)
+        }
     }
 
     /// Asks the kernel where it really sends an overlay's packets, which other programs' rules can change.

@@ -3,20 +3,28 @@ import Netlink
 import Settings
 import Support
 
-/// Prints a `TunnelList` as routing rules. A worker whose Nodes all have private addresses gets these:
+/// Prints a `TunnelList` as routing rules. A worker whose controller has a public InternalIP and runs sshd gets these:
 ///
 ///     91: fwmark 0x1002 goto 93
 ///     91: to 198.19.0.7 goto 93
 ///     92: to 198.19.0.0/16 lookup 17002
 ///     92: from 198.19.0.7 lookup 17002
 ///     92: fwmark 0x1001/0xffffbfff lookup 17002
-///     92: dport 53 goto 93
-///     92: from 0.0.0.0 lookup 17002
-///     92: not iif lo lookup 17002
+///     92: iif lo ipproto udp dport 8472 lookup 17002  and so for the other overlays
+///     92: to 203.0.113.11 ipproto tcp dport 22 goto 93
+///     92: from 0.0.0.0 dport 53 goto 93
+///     92: from 0.0.0.0 ipproto tcp lookup 17002       and so for the other protocols
+///     92: iif lo goto 93
+///     92: to 203.0.113.11 sport 1-32767 goto 93
+///     92: to 203.0.113.11 iif eth0 goto 93
+///     92: lookup 17002
 ///     93: nop
 ///
-/// No rule takes the machine's own packets that have another source and no mark. So the replies of a connection that came in over
-/// its own network go back the same way, and ARP and `rp_filter` see nothing unusual.
+/// They choose the way of a new connection without nftables, so a flush of that sends nothing in the clear.
+///
+/// Apart from those for overlays and `datagrams`, no rule takes the machine's own packets that have another source and no
+/// mark. So the replies of a connection that came in over its own network go back the same way,
+/// and ARP and `rp_filter` see nothing unusual.
 struct RuleList {
     let plan: NodePlan
     let list: TunnelList
@@ -29,10 +37,16 @@ struct RuleList {
     private static let calicosGateway = IPAddress(ipv4: 0xA9FE_0101)
     /// The kernel tries the rules one by one. Connections to further ports of single Nodes are marked and masqueraded instead.
     private static let particularRuleLimit: Int = 64
+    /// The same for the interfaces that get rules of their own.
+    private static let interfaceLimit: Int = 8
 
     var all: [RoutingRule] {
         // The sources of a CNI's own table skip the later rules. That table leads only to Nodes, so `lan_hosts` comes first.
-        var lookups: [RoutingRule] = self.decided(self.tables.listedPorts)
+        var lookups: [RoutingRule] = self.plan.input.isWorker ? self.decided(self.tables.listedPorts) : []
+        // nftables gives these packets the Node's own address. Without it they are lost in the device.
+        if !self.list.announced.isEmpty {
+            lookups += self.rules(.lookUp(table: self.tables.listedPorts), for: AdmittedTraffic.overlays, from: .anyone)
+        }
         lookups += self.plan.facts.otherRules.overlaySources.map {
             RoutingRule(priority: self.priorities.lookups, action: self.skip, source: $0)
         }
@@ -42,7 +56,7 @@ struct RuleList {
         }
         if self.plan.input.isWorker {
             lookups += self.decided(self.tables.allPorts) + self.decided(self.tables.admittedPorts)
-            lookups += self.undecided + self.forwarded
+            lookups += self.overlays + self.programs + self.undecided + self.datagrams + self.forwarded
         }
         return self.exemptions + lookups + [RoutingRule(priority: self.priorities.end, action: .nothing)] + self.lastResort
     }
@@ -75,6 +89,18 @@ struct RuleList {
         }
     }
 
+    /// A CNI may send from another address than the node address.
+    private var overlays: [RoutingRule] {
+        self.inUse(self.tables.allPorts, self.tables.admittedPorts).flatMap {
+            self.rules($0, for: AdmittedTraffic.overlays, from: .machine)
+        }
+    }
+
+    private var programs: [RoutingRule] {
+        self.list.ways.programs.inOrder.flatMap { self.rules(self.skip, for: $1, to: CIDR($0), from: .anyone) }
+            + self.list.ways.vpnPorts.inOrder.flatMap { self.rules(self.skip, for: $1, to: CIDR($0)) }
+    }
+
     // MARK: Without a source
 
     /// For the lookup by which a program's socket gets its source. A mark comes too late for that.
@@ -88,21 +114,21 @@ struct RuleList {
             if case .nodePort = $0.target { true } else { false }
         }
         rules += self.list.exemptions.filter { !atEveryNode.contains($0) }.flatMap(self.rules(skipping:))
-        for entry in self.list.entries where entry.way == .tunnel && !entry.ranges.isEmpty {
-            guard let host = entry.lanHost else { continue }
-            rules += self.rules(.lookUp(table: self.tables.listedPorts), for: self.needingSource(entry.traffic), to: host.range)
+        for (host, entry) in self.list.carriedLANHosts {
+            rules += self.rules(
+                .lookUp(table: self.tables.listedPorts), for: self.needingSource(ofLANHost: entry), to: host.range)
         }
         rules += atEveryNode.flatMap(self.rules(skipping:))
-        rules += self.inUse(self.tables.allPorts).map { self.sourceless($0) }
+        let whole: [Traffic] = self.list.entries.filter { $0.reason == .wholeNodes }.flatMap(\.traffic)
+        rules += self.rules(.lookUp(table: self.tables.allPorts), for: whole)
         rules += self.inUse(self.tables.admittedPorts).flatMap(self.admittedPorts)
         return rules.withoutDuplicates()
     }
 
     private func rules(skipping exemption: TunnelList.Exemption) -> [RoutingRule] {
-        let forAnySource = RoutingRule(priority: self.priorities.lookups, action: self.skip)
         switch exemption.target {
         case .dns:
-            var rule: RoutingRule = exemption.senders == .all ? forAnySource : self.sourceless(self.skip)
+            var rule: RoutingRule = self.sourceless(self.skip)
             rule.destinationPorts = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
             return [rule]
         case .endpoints(let endpoints):
@@ -110,18 +136,19 @@ struct RuleList {
                 self.rules(self.skip, for: [Traffic(.tcp, $0.port...$0.port)], to: $0.address.map { CIDR($0) })
             }
         case .nodePort(let port):
-            var rule: RoutingRule = forAnySource
-            rule.transport = .tcp
-            rule.destinationPorts = Self.selector(port...port)
-            return rule.destinationPorts == nil ? [] : [rule]
+            guard let ports = Self.selector(port...port) else { return [] }
+            return (["lo"] + self.plan.roles.names(.containers).prefix(Self.interfaceLimit)).map { name in
+                var rule = RoutingRule(
+                    priority: self.priorities.lookups, action: self.skip, transport: .tcp, destinationPorts: ports)
+                rule.inputInterface = name
+                return rule
+            }
         }
     }
 
     private func admittedPorts(_ lookUp: RoutingRule.Action) -> [RoutingRule] {
         let inTable = Set(self.destinations[self.tables.admittedPorts] ?? [])
-        // An overlay may bypass conntrack, and then cannot be masqueraded.
-        let overlays: [Traffic] = AdmittedTraffic.overlays + Traffic.of(self.plan.assignment.clusterPorts)
-        var common: [RoutingRule] = self.rules(lookUp, for: overlays)
+        var common: [RoutingRule] = []
         var particular: [RoutingRule] = []
         for entry in self.list.entries {
             let traffic: [Traffic] = self.needingSource(entry.traffic)
@@ -134,11 +161,25 @@ struct RuleList {
         return common + Array(particular.prefix(Self.particularRuleLimit))
     }
 
-    /// A masqueraded TCP connection would break when conntrack forgets it. UDP is left to the mark, because a reply has no source yet
-    /// either, and would take such a rule. Behind `unreachable default`, a datagram would not get as far as the mark.
-    private func needingSource(_ traffic: [Traffic]) -> [Traffic] {
-        let transports: [Statement.Transport] = self.plan.facts.defaultRoute == .blocked ? [.tcp, .udp] : [.tcp]
-        return traffic.filter { transports.contains($0.transport) }
+    /// A masqueraded TCP connection would break when conntrack forgets it, and a mark is gone with nftables. A UDP reply has no
+    /// source yet either, and gets the right one from `NodeRules+Replies`.
+    private func needingSource(_ traffic: [Traffic]) -> [Traffic] { traffic.filter { $0.ports != nil } }
+
+    /// UDP is left to `datagrams` and the mark. Behind `unreachable default`, a datagram would not get as far as the mark.
+    private func needingSource(ofLANHost entry: TunnelList.Entry) -> [Traffic] {
+        entry.traffic.filter { $0.transport == .tcp || self.plan.facts.defaultRoute == .blocked }
+    }
+
+    /// Without nftables, these keep the machine's datagrams for LAN hosts in the device. Their route gives them the default
+    /// route's source and not the node address: an unconnected socket would otherwise change its source once the host is no
+    /// longer listed, and the guard would take that for a new flow.
+    private var datagrams: [RoutingRule] {
+        guard self.plan.datagramSource != nil else { return [] }
+        let dns = Traffic(.udp, AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort)
+        return self.list.carriedLANHosts.flatMap { host, entry in
+            let traffic: [Traffic] = entry.traffic.filter { $0.transport == .udp }.flatMap { $0.subtracting(dns) }
+            return self.rules(.lookUp(table: self.tables.datagrams), for: traffic, to: host.range, from: .machine)
+        }
     }
 
     /// A UDP server that is bound to all addresses must answer from the node address.
@@ -159,9 +200,16 @@ struct RuleList {
             priority: self.priorities.lookups, action: action, source: isIPv4 ? CIDR(.any) : nil, isForOwnPackets: !isIPv4)
     }
 
-    private func rules(_ action: RoutingRule.Action, for traffic: [Traffic], to destination: CIDR? = nil) -> [RoutingRule] {
+    private enum Sender {
+        case sourceless, machine, anyone
+    }
+
+    private func rules(
+        _ action: RoutingRule.Action, for traffic: [Traffic], to destination: CIDR? = nil, from sender: Sender = .sourceless
+    ) -> [RoutingRule] {
         traffic.compactMap { traffic in
-            var rule: RoutingRule = self.sourceless(action)
+            let sourced = RoutingRule(priority: self.priorities.lookups, action: action, isForOwnPackets: sender == .machine)
+            var rule: RoutingRule = sender == .sourceless ? self.sourceless(action) : sourced
             rule.destination = destination
             rule.transport = traffic.transport
             rule.destinationPorts = traffic.ports.flatMap(Self.selector)
@@ -178,19 +226,65 @@ struct RuleList {
 
     /// `rp_filter` asks these rules for the way back to a Node, and Cilium's eBPF for the way there. Neither has a mark.
     private var forwarded: [RoutingRule] {
+        var rules: [RoutingRule] = [RoutingRule(priority: self.priorities.lookups, action: self.skip, isForOwnPackets: true)]
+        for exemption in self.list.exemptions where exemption.senders == .machineAndContainers {
+            guard case .endpoints(let endpoints) = exemption.target else { continue }
+            rules += endpoints.flatMap {
+                self.rules(self.skip, for: [Traffic(.tcp, $0.port...$0.port)], to: $0.address.map { CIDR($0) }, from: .anyone)
+            }
+        }
+        rules += self.list.ways.programs.inOrder.flatMap { self.ownWays(to: CIDR($0.node)) }
+        rules += self.inUse(self.tables.allPorts).map { RoutingRule(priority: self.priorities.lookups, action: $0) }
+        rules += self.clusterIPs
+        let admitted: [RoutingRule] = self.inUse(self.tables.admittedPorts).flatMap(self.forwardedPorts)
+        let byPort: [RoutingRule] = self.forwardedLANHosts + admitted + self.ciliumsQuestions
+        return rules + (byPort.isEmpty ? [] : self.ownWays(to: nil) + byPort)
+    }
+
+    private var clusterIPs: [RoutingRule] {
+        let lookUp = RoutingRule.Action.lookUp(table: self.tables.listedPorts)
+        let services: ArraySlice<CIDR> = self.plan.defaultRoutedServices.prefix(Self.particularRuleLimit)
+        return self.plan.podsBehindKubeProxy.flatMap { pods in
+            services.map { RoutingRule(priority: self.priorities.lookups, action: lookUp, source: pods, destination: $0) }
+        }
+    }
+
+    /// A neighbour that routes through this machine keeps its way. So do the answers of a pod or a container, because a Node may call
+    /// its port at the worker's own address, and a strict `rp_filter` would drop that call. What belongs in the tunnel all the same
+    /// has the mark.
+    private func ownWays(to destination: CIDR?) -> [RoutingRule] {
+        let skipping = RoutingRule(priority: self.priorities.lookups, action: self.skip, destination: destination)
+        var answers: RoutingRule = skipping
+        answers.sourcePorts = 1...(PodPorts.firstEphemeralPort - 1)
+        return [answers]
+            + self.plan.roles.names(.outside).prefix(Self.interfaceLimit).map { name in
+                var rule: RoutingRule = skipping
+                rule.inputInterface = name
+                return rule
+            }
+    }
+
+    private var forwardedLANHosts: [RoutingRule] {
+        self.list.carriedLANHosts.flatMap { host, entry in
+            self.rules(.lookUp(table: self.tables.listedPorts), for: entry.traffic, to: host.range, from: .anyone)
+        }
+    }
+
+    private func forwardedPorts(_ lookUp: RoutingRule.Action) -> [RoutingRule] {
+        let admitted: [Traffic] = self.list.entries.filter { $0.reason == .allNodes }.flatMap(\.traffic)
+        return self.rules(lookUp, for: admitted.filter { $0.ports != nil }, from: .anyone)
+    }
+
+    /// Cilium's question has either the port or no protocol, which a real packet always has.
+    private var ciliumsQuestions: [RoutingRule] {
         let priority: UInt32 = self.priorities.lookups
-        var rules: [RoutingRule] = self.inUse(self.tables.allPorts).map {
-            RoutingRule(priority: priority, action: $0, isForOwnPackets: true, isInverted: true)
+        var lookups: [RoutingRule] = self.inUse(self.tables.admittedPorts).map { RoutingRule(priority: priority, action: $0) }
+        lookups += self.list.carriedLANHosts.map {
+            RoutingRule(priority: priority, action: .lookUp(table: self.tables.listedPorts), destination: $0.host.range)
         }
-        guard self.plan.facts.hasCilium, let lookUp = self.inUse(self.tables.admittedPorts).first else { return rules }
-        // Cilium's question has either the port or no protocol, which a real packet always has.
+        guard self.plan.facts.hasCilium, !lookups.isEmpty else { return [] }
         let transports: [Statement.Transport] = [.tcp, .udp, self.plan.family == .ipv4 ? .icmp : .icmpv6, .gre, .esp, .ah, .sctp]
-        rules.append(RoutingRule(priority: priority, action: self.skip, isForOwnPackets: true))
-        rules += AdmittedTraffic.nodePorts.map {
-            RoutingRule(priority: priority, action: lookUp, transport: .tcp, destinationPorts: $0...$0)
-        }
-        rules += transports.map { RoutingRule(priority: priority, action: self.skip, transport: $0) }
-        return rules + [RoutingRule(priority: priority, action: lookUp)]
+        return self.rules(self.skip, for: transports.map { Traffic($0) }, from: .anyone) + lookups.withoutDuplicates()
     }
 
     // MARK: Without a default route

@@ -7,12 +7,12 @@ import Settings
 struct TunnelList: Sendable {
     enum Reason: Sendable, Equatable {
         case nodeCIDR
-        /// Every Node admits these ports.
+        /// The usual Node. Every port enters the tunnel, but for its `programs`.
+        case wholeNodes
+        /// Every Node admits these ports. They count for a Node of which `NodeWays` knows too little to take the others.
         case allNodes
         /// Further ports that only some Nodes admit.
         case someNodes
-        /// Nodes that this worker is unlikely to reach without the tunnel, so all their ports enter it. See `unreachable`.
-        case unreachableNodes
         /// Nodes whose InternalIP is also the address of one of this machine's gateways, such as 192.168.1.1. The gateway must
         /// stay reachable, so only packets whose source is already the node address enter the device.
         case routers
@@ -62,7 +62,6 @@ struct TunnelList: Sendable {
             case machine
             /// A proxy on this machine may run in a container.
             case machineAndContainers
-            case all
         }
 
         let target: Target
@@ -72,16 +71,29 @@ struct TunnelList: Sendable {
     /// A packet belongs in the tunnel if any entry selects it. None is empty.
     let entries: [Entry]
     let exemptions: [Exemption]
+    let ways: NodeWays
+    /// By the other address to which overlays send a Node's packets, the address by which the tunnel knows that Node.
+    let announced: [IPAddress: IPAddress]
 
     init(_ plan: NodePlan) {
+        self.ways = NodeWays(plan)
         var entries: [Entry] = [Entry(reason: .nodeCIDR, ranges: plan.ranges, selection: .everything)]
-        if plan.input.isWorker { entries += Self.nodes(of: plan) + Self.lanHosts(of: plan) }
+        if plan.input.isWorker { entries += Self.nodes(of: plan, self.ways) + Self.lanHosts(of: plan) }
         self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }
         self.exemptions = plan.input.isWorker ? Self.exemptions(from: entries, plan) : []
+        let carried = RangeSet(entries.filter { $0.reason == .nodeCIDR || $0.reason == .allNodes }.flatMap(\.ranges))
+        self.announced = plan.assignment.announced.filter { announced, node in
+            carried.contains(node) && node != plan.assignment.address && !plan.facts.networks.has(announced)
+        }
     }
 
     var exemptEndpoints: [HostPort] {
         self.exemptions.flatMap { if case .endpoints(let endpoints) = $0.target { endpoints } else { [HostPort]() } }
+    }
+
+    /// The entries of `lan_hosts` to which new connections take the tunnel.
+    var carriedLANHosts: [(host: LANHost, entry: Entry)] {
+        self.entries.filter { $0.way == .tunnel && !$0.ranges.isEmpty }.compactMap { entry in entry.lanHost.map { ($0, entry) } }
     }
 
     func ranges(_ reason: Reason) -> [CIDR] { self.entries.filter { $0.reason == reason }.flatMap(\.ranges) }
@@ -90,10 +102,7 @@ struct TunnelList: Sendable {
     var steered: [Entry] { self.entries.filter { $0.reason != .nodeCIDR } }
 
     private static func exemptions(from entries: [Entry], _ plan: NodePlan) -> [Exemption] {
-        // Pods and containers get the machine's resolver, which may be 192.168.1.11 on a controller in another VLAN. Unless a Node
-        // admits that port, the tunnel could only refuse their queries.
-        let isDNSAdmitted: Bool = entries.flatMap(\.traffic).contains { $0.ports?.contains(AdmittedTraffic.dnsPort) ?? false }
-        var exemptions: [Exemption] = [Exemption(target: .dns, senders: isDNSAdmitted ? .machine : .all)]
+        var exemptions: [Exemption] = [Exemption(target: .dns, senders: .machine)]
 
         let links: NodeInput.Links = plan.input.links
         let hasLocalProxy: Bool = !links.localProxies(plan).isEmpty
@@ -108,41 +117,25 @@ struct TunnelList: Sendable {
         return exemptions + portsOfNames.map { Exemption(target: .nodePort($0), senders: dialers) }
     }
 
-    private static func nodes(of plan: NodePlan) -> [Entry] {
+    private static func nodes(of plan: NodePlan, _ ways: NodeWays) -> [Entry] {
         let candidates: [IPAddress] = plan.otherNodes
         let nodes: [IPAddress] = candidates.filter { !plan.localAddresses.contains($0) }
         let routers: [IPAddress] = candidates.filter { plan.localAddresses.contains($0) && !plan.facts.networks.has($0) }
         func entry(_ reason: Reason, _ addresses: [IPAddress], _ selection: Selection) -> Entry {
             Entry(reason: reason, ranges: addresses.map { CIDR($0) }, selection: selection)
         }
-        let byPorts: [Set<PortRange>: [IPAddress]] = Dictionary(grouping: nodes) { plan.assignment.portsByNode[$0] ?? [] }
+        let byPorts: [Set<PortRange>: [IPAddress]] = Dictionary(grouping: ways.partial) { plan.assignment.portsByNode[$0] ?? [] }
         let particular: [Entry] = byPorts.filter { !$0.key.isEmpty }.map { entry(.someNodes, $1, .only(Traffic.of($0))) }
         return [
-            entry(.unreachableNodes, Self.unreachable(among: nodes, plan), .everything),
+            entry(.wholeNodes, ways.whole, .only(Self.carriedTransports(plan.family).map { Traffic($0) })),
             entry(.allNodes, nodes, .only(AdmittedTraffic.usual + Traffic.of(plan.assignment.clusterPorts))),
             entry(.routers, routers, .only([])),
         ] + particular.sorted { CIDR.precedes($0.ranges[0], $1.ranges[0]) }
     }
 
-    /// Guesses which Nodes the worker cannot reach without the tunnel. All ports of those enter the tunnel. Of any other Node
-    /// only ICMP and the admitted ports do, because a worker must not lose what it reached before it joined.
-    ///
-    /// A worker at 192.168.1.10 dials its controller at 203.0.113.11, and only its default route covers that controller's
-    /// InternalIP 10.0.0.11. That route presumably ends at the provider, so the Node is unreachable. So is one under a null
-    /// route, such as `blackhole 10.0.0.0/8`. If the home router does reach 10.0.0.11 by a VPN, the guess is wrong: SSH to that
-    /// address now enters the tunnel, where the filter refuses it until `allow_ports` lists it or the worker gets a route there.
-    ///
-    /// The opposite mistake only leaves the other ports as they were. So the default route gets the benefit of the doubt while
-    /// the machine has never been online, and if a link of either family ends at any Node's private address.
-    private static func unreachable(among nodes: [IPAddress], _ plan: NodePlan) -> [IPAddress] {
-        let routes: [MachineFacts.OwnRoute] = plan.facts.specificRoutes
-        let routed = RangeSet(routes.filter { !$0.isNull }.map(\.destination))
-        let nullRouted = RangeSet(routes.filter(\.isNull).map(\.destination))
-        let cluster: NodeAssignment = plan.input.assignment
-        let privateNodes = Set((cluster.nonWorkers + cluster.ipv6InternalIPs.values).filter(\.isPrivateOrUniqueLocal))
-        let linkEnds: Set<IPAddress> = plan.input.links.callers.union(plan.input.links.addresses)
-        let isElsewhere: Bool = plan.facts.connectivity != .neverOnline && privateNodes.isDisjoint(with: linkEnds)
-        return nodes.filter { !routed.contains($0) && (nullRouted.contains($0) || (isElsewhere && privateNodes.contains($0))) }
+    /// What a cluster sends to a Node. No filter admits the others, such as the ESP of a VPN that ends there.
+    static func carriedTransports(_ family: AddressFamily) -> [Statement.Transport] {
+        [.tcp, .udp, .sctp] + (family == .ipv4 ? [.icmp, .ipip] : [.icmpv6])
     }
 
     /// The entries of `lan_hosts`, less the addresses of Nodes and of this machine. If 10.0.0.0/24 is listed, the Node 10.0.0.11
@@ -196,15 +189,15 @@ extension TunnelList {
         }
         return { flow in
             if ownAddresses.contains(flow.source) { return kept.contains(flow.destination) }
-            // A flow that has had an answer works by its present route, and keeps that.
-            return !flow.isAnswered
-                && carried.contains { $0.ranges.contains(flow.destination) && $0.entry.selects(udpPort: flow.port) }
+            let programs: [Traffic] = self.ways.programs[flow.destination] ?? []
+            guard !programs.contains(where: { $0.includes(udpPort: flow.port) }) else { return false }
+            return carried.contains { $0.ranges.contains(flow.destination) && $0.entry.selects(udpPort: flow.port) }
         }
     }
 }
 
 extension TunnelList.Entry {
     fileprivate func selects(udpPort port: Int) -> Bool {
-        self.selection == .everything || self.traffic.contains { $0.transport == .udp && $0.ports?.contains(port) ?? true }
+        self.selection == .everything || self.traffic.contains { $0.includes(udpPort: port) }
     }
 }

@@ -10,10 +10,13 @@ extension NodeRules {
         let forwarded: [Ruleset.Rule] = self.each {
             [
                 [.destination(in: $0.own), .return], [.inputInterface(self.device), .destination(in: $0.nonWorkers), .notrack],
-                [.source(in: $0.nonWorkers), .destination(in: $0.nodes), .notrack],
+                [.source(in: $0.nonWorkers), .destination(in: $0.nodes), .notrack, .goto("forwarded_call")],
             ]
         }
         self.add(.init("forwarded", .filter, .prerouting, priority: -300, forwarded))
+        // Only TCP's replies show what they are. A worker sends the others back through the server that has brought the call.
+        let calls: [Ruleset.Rule] = self.each { [[.rememberCall(in: $0.forwardedCalls)]] }
+        self.add(.init("forwarded_call", AdmittedTraffic.overlays.map { $0.match + [.return] } + calls))
         // An overlay's packet inherits the mark of the one inside, for which kube-proxy would masquerade it to the device's
         // address. Calico drops it then.
         let overlays: [Ruleset.Rule] = self.each { family in
@@ -29,7 +32,8 @@ extension NodeRules {
         let external: [CIDR] = (self.input.assignment.controller?.aliases ?? []).filter { !networks.has($0) }.map { CIDR($0) }
         guard !external.isEmpty else { return }
         let rule: Ruleset.Rule = [
-            .inputInterface(self.device), .destination(in: .init("external", .ipv4, ranges: external)), .redirect,
+            .inputInterface(self.device), .destination(in: .init("external", .ipv4, ranges: external)),
+            .redirect(to: self.families[0].plan.source),
         ]
         self.add(.init("aliases", .nat, .prerouting, priority: -90, [rule]))
     }
@@ -65,4 +69,9 @@ extension NodeRules {
         let fromWorkers: Ruleset.Rule = [.source(in: self.families[0].nodes)]
         self.add(.init("gateway", .nat, .postrouting, priority: 90, listed.map { fromWorkers + $0 + [.masquerade] }))
     }
+}
+
+extension NodeRules.Family {
+    /// The UDP calls that a controller has forwarded from other Nodes to workers.
+    var forwardedCalls: Ruleset.NamedSet { .init(calls: "forwarded_calls", self.family) }
 }

@@ -1,15 +1,12 @@
 import Addresses
 import Netlink
 import Settings
-import Support
 
-/// Who may enter the cluster through this machine. From an interface with the role `outside`:
+/// Who may enter the cluster through this machine. From an interface with the role `outside`, only replies and connections to
+/// published Services are forwarded into the device, the fallback route or the CNI's overlay, and none reaches a ClusterIP.
 ///
-/// - only replies and connections to Services are forwarded into the device, the fallback route or the CNI's overlay;
-/// - a worker takes nothing at the overlay's port, because all other Nodes reach that through the device.
-///
-/// Controllers and ordinary Nodes stand in the cluster's own network, and make an exception for it. Every packet is checked, so a
-/// connection ends when its interface becomes outside.
+/// Controllers and ordinary Nodes make an exception for the other Nodes. Every packet is checked, so a connection ends when its
+/// interface becomes outside.
 extension NodeRules {
     /// What becomes of a packet from outside. The rules count each kind by source.
     enum Refused: String, CaseIterable {
@@ -26,16 +23,33 @@ extension NodeRules {
             exception: { [[.inputInterface($0), .return]] })
         self.add(.init("accept_inner", [self.device, "lo"].map { [.inputInterface($0), .accept] } + inner))
         self.addForwardedEntry()
-        guard self.input.isWorker else { return }
-        self.addOverlayPorts()
-        if self.input.matchesRoutes { self.addForgedSources() }
+        self.addLocalEntry()
+        if self.input.isWorker, self.input.matchesRoutes { self.addForgedSources() }
+    }
+
+    private var onlyFromCluster: Statement { .goto(self.input.isWorker ? "from_inner" : "from_nodes") }
+
+    /// IPVS serves a ClusterIP in the hook `input`, and so does interception.
+    private mutating func addLocalEntry() {
+        var matches: [Ruleset.Rule] = self.families.compactMap(\.services).map { [.originalDestination(in: $0)] }
+        if self.input.isWorker { matches.append([.transport(.tcp), .mark(self.input.intercept.mark), .unanswered]) }
+        guard !matches.isEmpty else { return }
+        self.add(.init("local_entry", .filter, .input, priority: -20, matches.map { $0 + [self.onlyFromCluster] }))
     }
 
     private mutating func addForwardedEntry() {
-        var rules: [Ruleset.Rule] = [[.fromResponder, .accept], [.rewrittenConnection, .accept]]
+        // Conntrack must not remember these, or kube-proxy's rule would not apply to the connection when it comes.
+        var rules: [Ruleset.Rule] = self.families.filter { !$0.plan.defaultRoutedServices.isEmpty }.map {
+            let services = Ruleset.NamedSet("unserved", $0.family, ranges: $0.plan.defaultRoutedServices)
+            return [.outputInterface(self.device), .destination(in: services), .drop]
+        }
+        rules.append([.fromResponder, .accept])
+        rules += self.families.compactMap(\.services).map {
+            [.rewrittenConnection, .originalDestination(in: $0), self.onlyFromCluster]
+        }
+        rules.append([.rewrittenConnection, .accept])
         // An ordinary Node carries nobody else's packets to the workers. A controller is the way there.
-        let toWorkers = Statement.goto(self.input.isController ? "from_own_network" : "from_inner")
-        let toOverlay = Statement.goto(self.input.isWorker ? "from_inner" : "from_own_network")
+        let toWorkers = Statement.goto(self.input.isController ? "from_nodes" : "from_inner")
         rules += ([[.outputInterface(self.device)]] + self.families.compactMap(\.byFallbackRoute)).map { $0 + [toWorkers] }
         // Cilium's eBPF rewrites a NodePort without conntrack, and cilium_host leads to this Node's pods too.
         for family in self.families where !family.plan.facts.ciliumPodRanges.isEmpty {
@@ -43,38 +57,24 @@ extension NodeRules {
             rules.append([.outputInterface(KnownInterface.ciliumHost), .destination(in: local), .accept])
         }
         rules += self.roles.rules(
-            where: \.mayLeadToOtherNodes, wanted: { [[.outputInterface($0), toOverlay]] },
+            where: \.mayLeadToOtherNodes, wanted: { [[.outputInterface($0), self.onlyFromCluster]] },
             exception: { [[.outputInterface($0), .accept]] })
         self.add(.init("entry", .filter, .forward, priority: -20, rules))
-        self.add(.init("from_inner", self.onlyFromInner(.routed)))
+        self.add(.init("from_inner", [[.jump("accept_inner")]] + Self.refusal(.routed)))
         guard !self.input.isWorker else { return }
-        let own: [Ruleset.Rule] = self.each(Self.fromNodes) + AddressFamily.all(hasIPv6: true).flatMap(self.fromPrivateNetworks)
-        self.add(.init("from_own_network", own.map { $0 + [.accept] } + [[.goto("from_inner")]]))
+        // A router between this machine and a Node tells a worker the path's MTU.
+        let tooBig: [Ruleset.Rule] = [
+            [.transport(.icmp), .transportField(offset: 0, length: 1, 3...3), .transportField(offset: 1, length: 1, 4...4)],
+            [.transport(.icmpv6), .transportField(offset: 0, length: 1, 2...2)],
+        ]
+        self.add(.init("from_nodes", (self.each(Self.fromNodes) + tooBig).map { $0 + [.accept] } + [[.goto("from_inner")]]))
     }
 
-    private static func fromNodes(_ family: Family) -> [Ruleset.Rule] {
+    static func fromNodes(_ family: Family) -> [Ruleset.Rule] {
         let nodes = Set(family.plan.machines)
         let announced: [CIDR] = family.plan.assignment.announced.filter { nodes.contains($0.value) }.map { CIDR($0.key) }
         let others = Ruleset.NamedSet("announced_hosts", family.family, ranges: announced.sorted(by: CIDR.precedes))
         return [[.source(in: family.nonWorkers)]] + (announced.isEmpty ? [] : [[.source(in: others)]])
-    }
-
-    private func fromPrivateNetworks(_ family: AddressFamily) -> [Ruleset.Rule] {
-        self.roles.entries.compactMap { entry in
-            let sources: Ruleset.NamedSet? =
-                switch entry.ownNetwork {
-                case .nobody: nil
-                case .privateSources: .init("private", family, ranges: CIDR.privateRanges)
-                case .vpn: .init("vpn", family, ranges: CIDR.privateRanges + [CIDR.sharedAddresses])
-                }
-            return sources.map { [.inputInterface(entry.name), .source(in: $0)] }
-        }
-    }
-
-    private mutating func addOverlayPorts() {
-        let ports: [Traffic] = self.families[0].plan.overlayTraffic
-        self.add(.init("overlay_ports", .filter, .input, priority: -20, ports.map { $0.match + [.goto("to_overlay_port")] }))
-        self.add(.init("to_overlay_port", self.onlyFromInner(.overlay)))
     }
 
     /// Without this chain and a strict `rp_filter`, a neighbour could send the worker a packet "from" the distant pod 10.42.0.5 to
@@ -89,20 +89,8 @@ extension NodeRules {
     }
 
     /// These rules cover both families, even where the cluster has only IPv4: a VXLAN device may listen on both.
-    private func onlyFromInner(_ kind: Refused) -> [Ruleset.Rule] {
+    static func refusal(_ kind: Refused) -> [Ruleset.Rule] {
         // Counting has rules of its own, because a rule ends if the set is full.
-        [[.jump("accept_inner")]] + AddressFamily.all(hasIPv6: true).map { [.countSource(in: kind.set($0))] } + [[.drop]]
-    }
-}
-
-extension NodePlan {
-    /// What the CNI's devices on this machine take from other Nodes. Another program's overlay keeps its port.
-    ///
-    /// The port of flannel and Cilium is included before their device exists, because they check no sender. Calico does.
-    var overlayTraffic: [Traffic] {
-        let devices: [MachineFacts.TunnelDevice] = self.facts.tunnelDevices
-        let ofCNI: [Traffic] = devices.filter { self.roles.role(of: $0.name) == .pods }.map(\.traffic)
-        let usual: Traffic = AdmittedTraffic.overlays[0]
-        return ((devices.contains { $0.traffic == usual } ? [] : [usual]) + ofCNI).withoutDuplicates()
+        AddressFamily.all(hasIPv6: true).map { [.countSource(in: kind.set($0))] } + [[.drop]]
     }
 }

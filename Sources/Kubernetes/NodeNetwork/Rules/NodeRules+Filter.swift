@@ -34,22 +34,28 @@ extension NodeRules {
     private mutating func addPorts(lanHosts: [Ruleset.Rule]) {
         let admitted: [Traffic] = AdmittedTraffic.usual + self.allowed
         self.add(.init("original_ports", admitted.map { $0.originalMatch + [.accept] } + [[Self.refuse]]))
-        var rules: [Ruleset.Rule] = self.trusted
-        rules.append([.destinationNAT, .goto("original_ports")])
+        self.add(.init("from_workers", self.trusted + [[.goto("admitted_ports")]]))
+        var rules: [Ruleset.Rule] = [[.destinationNAT, .goto("original_ports")]]
         rules += admitted.map { $0.match + [.accept] } + lanHosts
         rules.append([.untracked, .transport(.tcp), .tcpAcknowledgement, .accept])
-        self.add(.init("from_workers", rules + [[Self.refuse]]))
+        if self.input.isController { rules += self.each { [[.untracked, .answersCall(in: $0.forwardedCalls), .accept]] } }
+        self.add(.init("admitted_ports", rules + [[Self.refuse]]))
     }
 
-    private mutating func addInput() {
-        var rules: [Ruleset.Rule] = [self.onlyFromDevice, [.established, .accept]]
+    /// Each rule accepts the packets of an open connection, or those for a pod that listens on this machine.
+    var openSockets: [Ruleset.Rule] {
+        var rules: [Ruleset.Rule] = [[.established, .accept]]
         // A connection outlasts conntrack's memory of it.
         if self.input.matchesSockets { rules.append([.transport(.tcp), .tcpAcknowledgement, .boundSocket, .accept]) }
         for port in self.input.podPorts {
             let listening: Ruleset.Rule = Traffic(port.transport, port.number...port.number).match + [.accept]
             rules += self.each { [[.destination(in: $0.own)] + listening] }
         }
-        rules.append([.goto("from_workers")])
+        return rules
+    }
+
+    private mutating func addInput() {
+        let rules: [Ruleset.Rule] = [self.onlyFromDevice] + self.openSockets + [[.goto("from_workers")]]
         if self.input.assignment.opensPodPorts {
             // Only after DNAT is it known whether a port leads to a pod.
             self.add(.init("input", .filter, .input, priority: -10, rules))
@@ -62,12 +68,7 @@ extension NodeRules {
     private mutating func addForwarding(lanHosts: [Ruleset.Rule]) {
         var rules: [Ruleset.Rule] = self.detourRules + [self.onlyFromDevice] + self.trusted
         rules += self.each { family in [family.nonWorkers, family.nodes].map { [.destination(in: $0), .goto("from_workers")] } }
-        rules += self.machineInterfaces.map { [.outputInterface($0), .goto("not_to_pods")] }
-        rules += self.each { [[.destination(in: $0.pods), .accept]] }
-        rules += self.roles.rules(
-            where: { $0.role == .pods }, wanted: { [[.outputInterface($0), .accept]] },
-            exception: { [[.outputInterface($0), .goto("not_to_pods")]] })
-        self.add(.init("forward", .filter, .forward, priority: -10, rules + [[.goto("not_to_pods")]]))
+        self.add(.init("forward", .filter, .forward, priority: -10, rules + self.toPods(otherwise: .goto("not_to_pods"))))
         // A NodePort may lead anywhere, and has kube-proxy's mark. The machine's own port forwarding needs `allow_ports`.
         let service: Ruleset.Rule = [.markBits(.max, mask: NodeInput.kubeProxyMark), .goto("original_ports")]
         let rewritten: [Ruleset.Rule] = ([service] + self.allowed.map { $0.originalMatch + [.accept] }).map {
@@ -75,6 +76,16 @@ extension NodeRules {
         }
         // Port forwarding needs `allow_ports` even if it leads to a LAN host, so those are admitted only after its refusal.
         self.add(.init("not_to_pods", rewritten + [[.destinationNAT, Self.refuse]] + lanHosts + [[Self.refuse]]))
+    }
+
+    /// The rules accept what leaves for pods.
+    func toPods(otherwise: Statement) -> [Ruleset.Rule] {
+        let toPods: [Ruleset.Rule] = self.roles.rules(
+            where: { $0.role == .pods }, wanted: { [[.outputInterface($0), .accept]] },
+            exception: { [[.outputInterface($0), otherwise]] })
+        return self.machineInterfaces.map { [.outputInterface($0), otherwise] }
+            + self.each { [[.destination(in: $0.pods), .accept]] }
+            + toPods + [[otherwise]]
     }
 
     private mutating func addRefusal() {

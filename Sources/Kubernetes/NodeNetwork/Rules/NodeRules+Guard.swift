@@ -23,8 +23,8 @@ extension NodeRules {
         for family in self.families {
             rules += self.fallbackRules(family)
             rules.append([.destination(in: family.nodes), Self.leak])
-            if self.input.isWorker { rules += self.workerRules(family) }
-            if self.input.isController { rules += self.controllerRules(family) + self.strayRules(family) }
+            rules += self.input.isWorker ? self.workerRules(family) : self.closedOverlayRules(family)
+            if self.input.isController { rules += self.controllerRules(family) }
         }
         if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
         self.add(.init("guard", .filter, .postrouting, priority: 0, rules))
@@ -35,8 +35,8 @@ extension NodeRules {
     /// These may be outside by mistake.
     private var unlistedInterfaces: [String] { self.roles.entries.filter { $0.isConnected && $0.likelyRole != nil }.map(\.name) }
 
-    /// A machine behind this one keeps the way that it had to a Node's public address. If that is a container on a bridge of an
-    /// unknown name, the operator should learn that its packets are not encrypted.
+    /// A machine behind this one keeps the way that it had to a Node's public address. The operator should learn that its
+    /// packets are not encrypted.
     private mutating func addBypassed() {
         let counting: [Ruleset.Rule] = self.each { family in
             Self.matches(of: family) { $0.way == .tunnel && $0.selection != .everything }.map {
@@ -99,20 +99,23 @@ extension NodeRules {
     }
 
     /// The overlay for a worker that has registered as the Node 192.168.1.10 would follow the default route to the provider. If that
-    /// Node is another machine after all, and in this controller's own network, it keeps its overlay.
-    private func strayRules(_ family: Family) -> [Ruleset.Rule] {
-        guard let strays = family.plan.assignment.controller?.strayNodes, !strays.isEmpty else { return [] }
-        let addresses: [IPAddress] = strays.keys.sorted { $0.description < $1.description }
-        let toStrays = Statement.destination(in: .init("stray_nodes", family.family, ranges: addresses.map { CIDR($0) }))
-        let exemptions: [Ruleset.Rule] = Self.exemptions(for: family.plan.privateNetwork, family.family)
+    /// Node is another machine after all, a specific route to it keeps its overlay.
+    private func closedOverlayRules(_ family: Family) -> [Ruleset.Rule] {
+        let closed = Ruleset.NamedSet(
+            "closed_overlays", family.family, ranges: self.input.assignment.closedOverlays.map { CIDR($0) })
+        guard closed.count != 0 else { return [] }
+        let exemptions: [Ruleset.Rule] = Self.exemptions(for: family.plan.routedNetwork, family.family, named: "routed")
         let overlays: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [Self.leak] }
-        return (exemptions + overlays).map { [toStrays] + $0 }
+        return (exemptions + overlays).map { [.destination(in: closed)] + $0 }
     }
 
-    private static func exemptions(for paths: [ClearPath], _ family: AddressFamily) -> [Ruleset.Rule] {
+    private static func exemptions(
+        for paths: [ClearPath], _ family: AddressFamily, named name: String = "clear"
+    ) -> [Ruleset.Rule] {
         paths.enumerated().map { index, path in
-            let destinations = Ruleset.NamedSet("clear_\(index)", family, ranges: path.destinations)
-            let hops = Ruleset.NamedSet("clear_hops_\(index)", family, ranges: path.destinations + path.gateways.map { CIDR($0) })
+            let destinations = Ruleset.NamedSet("\(name)_\(index)", family, ranges: path.destinations)
+            let hops = Ruleset.NamedSet(
+                "\(name)_hops_\(index)", family, ranges: path.destinations + path.gateways.map { CIDR($0) })
             return [.outputInterface(path.interface), .destination(in: destinations), .nextHop(in: hops), .return]
         }
     }

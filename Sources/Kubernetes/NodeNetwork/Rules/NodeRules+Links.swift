@@ -9,7 +9,7 @@ extension NodeRules {
     private static let capture = Statement.goto("captured_link")
 
     /// Matches a link's packets in the `output` hook.
-    private var isLink: Statement { self.input.matchesSockets ? .socketMark(self.input.linkMark) : .mark(self.input.linkMark) }
+    var isLink: Statement { self.input.matchesSockets ? .socketMark(self.input.linkMark) : .mark(self.input.linkMark) }
 
     /// An ordinary Node reaches the controllers' pods without the tunnel.
     private var exemptsLinksFromServices: Bool { self.input.matchesSockets && self.input.isWorker }

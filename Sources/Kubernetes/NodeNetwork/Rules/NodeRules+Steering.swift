@@ -29,18 +29,16 @@ extension NodeRules {
     /// A Node may call a container's port at the worker's own LAN address. The replies are forwarded, and the routing rule for pods
     /// would take them into the tunnel. The links' mark skips that rule.
     private func publishedPortRules(_ family: Family) -> [Ruleset.Rule] {
-        let facts: MachineFacts = family.plan.facts
-        let isCaptured: Bool = !family.list.ranges(.unreachableNodes).isEmpty
-        let own: [CIDR] = self.machineInterfaces.flatMap(facts.addresses(of:)).map { CIDR($0) }.sorted(by: CIDR.precedes)
-        guard isCaptured, !own.isEmpty, facts.otherRules.rivalForLinkMark == nil else { return [] }
-        let called = Statement.answeredAt(.init("outer", family.family, ranges: own), isReply: true)
-        return [[.destination(in: family.nonWorkers), called, .mark(0), .setMark(self.input.linkMark), .return]]
+        let outer: Ruleset.NamedSet = self.outerAddresses(family)
+        guard outer.count != 0, family.plan.facts.otherRules.rivalForLinkMark == nil else { return [] }
+        let called = Statement.answeredAt(outer, isReply: true)
+        return [[.destination(in: family.listed), called, .mark(0), .setMark(self.input.linkMark), .return]]
     }
 
     /// The chain `listed` marks a packet if it belongs in the tunnel. The guard runs it too.
     private mutating func addListed() {
         let belongs: Ruleset.Rule = [self.mark, .return]
-        // A connection keeps the way on which it began.
+        // A connection keeps the way on which it began, unless `addResets` ends it.
         var rules: [Ruleset.Rule] = self.each { family in [false, true].map { [.answeredAt(family.own, isReply: $0)] + belongs } }
         rules.append([.established, .return])
         // Conntrack takes a connection for new that is older than itself, such as the SSH session in which join runs. One to a
@@ -49,14 +47,30 @@ extension NodeRules {
         rules.append([.ownPacket, .transport(.tcp), .tcpAcknowledgement, .return])
         self.add(.init("listed", rules + [[.goto("listed_new")]]))
 
-        rules = self.each(self.exempt).map { $0 + [.return] }
+        rules = (self.each(self.exempt) + self.each { $0.matches($0.list.ways.programs, "programs") }).map { $0 + [.return] }
+        rules += self.each { $0.matches($0.list.ways.vpnPorts, "vpn") }.flatMap { match in
+            Statement.withoutDNAT.map { [.ownPacket, $0] + match + [.return] }
+        }
         if self.families.contains(where: { $0.family == .ipv6 }) { rules.append(Self.neighbourDiscovery + [.return]) }
-        // A neighbour that routes through this machine keeps its way, because it may use only Services.
+        // A neighbour that routes through this machine keeps its way, because it may use only published Services.
         for interface in self.roles.names(.outside) {
             rules += Statement.withoutDNAT.map { [.inputInterface(interface), $0, .return] }
         }
         rules += self.each { Self.matches(of: $0) { $0.way == .tunnel } }.map { $0 + belongs }
-        self.add(.init("listed_new", rules))
+        let unreported: [Ruleset.Rule] = self.families.filter { !$0.list.ways.unreported.isEmpty }.map {
+            [
+                .destination(in: .init("unreported", $0.family, ranges: $0.list.ways.unreported.map { CIDR($0) })),
+                .goto("if_of_pod"),
+            ]
+        }
+        self.add(.init("listed_new", rules + unreported))
+        guard !unreported.isEmpty else { return }
+        // Pods get the machine's resolver, which may be on such a Node.
+        let queries: [Ruleset.Rule] = AdmittedTraffic.dns.map { $0.match + [.return] }
+        let ofPods: [Ruleset.Rule] = self.roles.rules(
+            where: { $0.role == .pods }, wanted: { [[.inputInterface($0)] + belongs] },
+            exception: { [[.inputInterface($0), .return]] })
+        self.add(.init("if_of_pod", queries + ofPods))
     }
 
     /// Each rule matches a part of an entry of the list.
@@ -74,7 +88,6 @@ extension NodeRules {
                 switch exemption.senders {
                 case .machine: [[.ownPacket]]
                 case .machineAndContainers: [[.ownPacket]] + self.roles.names(.containers).map { [.inputInterface($0)] }
-                case .all: [[]]
                 }
             return origins.flatMap { origin in Self.matches(of: exemption.target, family).map { origin + $0 } }
         }
@@ -83,9 +96,7 @@ extension NodeRules {
     private static func matches(of target: TunnelList.Exemption.Target, _ family: Family) -> [Ruleset.Rule] {
         func unrewritten(_ match: Ruleset.Rule) -> [Ruleset.Rule] { Statement.withoutDNAT.map { match + [$0] } }
         switch target {
-        case .dns:
-            let port: ClosedRange<Int> = AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort
-            return [Traffic(.udp, port), Traffic(.tcp, port)].flatMap { unrewritten([.family(family.family)] + $0.match) }
+        case .dns: return AdmittedTraffic.dns.flatMap { unrewritten([.family(family.family)] + $0.match) }
         case .endpoints: return family.toLinkEndpoint.map { [$0] } ?? []
         case .nodePort(let port): return unrewritten([.destination(in: family.nonWorkers)] + Traffic(.tcp, port...port).match)
         }
@@ -101,5 +112,15 @@ extension NodeRules {
         self.add(.init("before_rpfilter", .filter, .prerouting, priority: -1, [rule(changing: 0, to: self.input.deviceMark)]))
         let unmarking: [Ruleset.Rule] = [[.destination(in: listed), .return], rule(changing: self.input.deviceMark, to: 0)]
         self.add(.init("after_rpfilter", .filter, .prerouting, priority: 11, unmarking))
+    }
+}
+
+extension NodeRules.Family {
+    /// Each rule matches a Node and some of its ports.
+    func matches(_ programs: [IPAddress: [Traffic]], _ name: String) -> [Ruleset.Rule] {
+        programs.inOrder.enumerated().flatMap { index, entry in
+            let node = Ruleset.NamedSet("\(name)_\(index)", self.family, ranges: [CIDR(entry.node)])
+            return entry.traffic.map { [.destination(in: node)] + $0.match }
+        }
     }
 }

@@ -35,6 +35,12 @@ struct NodeRules {
             return self.list.exemptEndpoints.isEmpty ? nil : [.transport(.tcp), .destination(in: links)]
         }
 
+        /// The ranges of the ClusterIPs; nil while they are unknown.
+        var services: Ruleset.NamedSet? {
+            let set = Ruleset.NamedSet("services", self.family, ranges: self.plan.input.assignment.serviceRanges)
+            return set.count == 0 ? nil : set
+        }
+
         var fallbackInterface: String? { self.plan.fallback.flatMap { self.plan.facts.interfaceNames[$0.interface] } }
 
         /// Matches a packet that takes the fallback route in place of the device; nil if there is no such route.
@@ -55,7 +61,7 @@ struct NodeRules {
             self.pods = .init("pods", family, ranges: state.plan.input.podRanges.known(on: state.plan.facts))
             // The other entries for Nodes repeat addresses of `allNodes`.
             let distinct: [TunnelList.Entry] = state.list.steered.filter {
-                $0.reason != .someNodes && $0.reason != .unreachableNodes
+                $0.reason != .someNodes && $0.reason != .wholeNodes
             }
             self.listed = .init("listed", family, ranges: distinct.flatMap { $0.ranges + $0.keptRanges })
         }
@@ -74,6 +80,7 @@ struct NodeRules {
         self.families = families.map(Family.init)
         self.addEntry()
         self.addFilter()
+        self.addOverlayOrigins()
         self.addSourceNAT()
         self.addAnnouncedAddresses()
         self.addGuard()
@@ -86,6 +93,8 @@ struct NodeRules {
         }
         if input.isWorker {
             self.addSteering()
+            self.addResets()
+            self.addCalledAddresses()
             self.addLastResort()
         }
     }
@@ -104,6 +113,12 @@ struct NodeRules {
 
     /// The interfaces that lead to other machines, rather than to pods or containers.
     var machineInterfaces: [String] { self.roles.names(.lan, .outside) }
+
+    /// The machine's addresses on those interfaces.
+    func outerAddresses(_ family: Family) -> Ruleset.NamedSet {
+        let own: [IPAddress] = self.machineInterfaces.flatMap(family.plan.facts.addresses(of:))
+        return .init("outer", family.family, ranges: own.map { CIDR($0) }.sorted(by: CIDR.precedes))
+    }
 
     /// Each rule matches a way that a packet for the device could take once its route is gone. A connected subnet behind this
     /// machine is none: a program may well call 192.168.7.2 on `eth1` from the node address.
@@ -153,11 +168,7 @@ struct NodeRules {
     /// An overlay that is sent to another address of a Node gets the address by which the tunnel knows that Node. All other rules
     /// then see the usual case. DNAT would miss the flows that conntrack knows already, as at an upgrade.
     private mutating func addAnnouncedAddresses() {
-        let ipv4: Family = self.families[0]
-        let carried = RangeSet(ipv4.list.ranges(.nodeCIDR) + ipv4.list.ranges(.allNodes))
-        let translations: [IPAddress: IPAddress] = self.input.assignment.announced.filter { announced, node in
-            carried.contains(node) && node != self.input.assignment.address && !ipv4.plan.facts.networks.has(announced)
-        }
+        let translations: [IPAddress: IPAddress] = self.families[0].list.announced
         guard !translations.isEmpty else { return }
         let map = Ruleset.NamedSet("announced", ipv4Translations: translations)
         let rules: [Ruleset.Rule] = AdmittedTraffic.overlays.map { $0.match + [.translateDestination(by: map)] }

@@ -31,8 +31,8 @@ enum EntryDiagnosis {
         ports.map { open in
             Finding(
                 .nodes, .warning, about: "UDP \(open.port) at \(open.address)",
-                "no firewall rule on this machine closes the port of \(open.device), so a stranger can send packets to every pod "
-                    + "and Node",
+                "no firewall rule on this machine closes the port of \(open.device), so a stranger can send packets to this "
+                    + "Node and its pods",
                 remedy:
                     "admit it on \(open.interface) only from the other controllers and ordinary Nodes, unless the hoster's "
                     + "firewall does; workers do not need it there")

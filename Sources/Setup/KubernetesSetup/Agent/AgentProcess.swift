@@ -24,7 +24,7 @@ struct AgentProcess: Sendable {
         get async {
             guard await self.state == "active\n" else { return false }
             // Without an answer from the kernel, the unit's state has to do.
-            return (try? BoundSocket.all())?.contains { $0.transport == .tcp && $0.port == Node.defaultKubeletPort } ?? true
+            return (try? BoundSocket.all(.tcp))?.contains { $0.port == Node.defaultKubeletPort } ?? true
         }
     }
 

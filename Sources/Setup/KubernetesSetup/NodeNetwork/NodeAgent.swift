@@ -40,7 +40,7 @@ package struct NodeAgent: Sendable {
     /// The PEM text of each CA by which a kubelet of this machine may verify its apiserver. Empty unless a kubelet runs.
     package var authoritiesInUse: [String] {
         // What cannot be read is no evidence.
-        let sockets: [BoundSocket] = (try? BoundSocket.all()) ?? []
+        let sockets: [BoundSocket] = (try? BoundSocket.all(.tcp)) ?? []
         guard sockets.contains(where: { $0.transport == .tcp && $0.port == Node.defaultKubeletPort }) else { return [] }
         let agents: [Agent] = Distribution.allCases.compactMap { Agent($0, on: self.machine) }
         return (["/etc/kubernetes/pki/ca.crt"] + agents.map(\.authorityFile)).compactMap { try? self.machine.text(at: $0) }

@@ -88,9 +88,8 @@ struct Ufw: HostFirewall {
             // `portCommands` opens it.
             case .port: nil
             case .intercepted: "\(prefix)-before-input -m mark --mark \(needs.markText ?? "") -j ACCEPT"
-            // The node network carries only IPv4.
             case .inputFromDevice, .forwardFromDevice, .forwardToDevice:
-                prefix == "ufw" ? "ufw-before-\(rule.hook.rawValue) \(rule.iptablesMatch) -j ACCEPT" : nil
+                "\(prefix)-before-\(rule.hook.rawValue) \(rule.iptablesMatch) -j ACCEPT"
             }
         }
     }

@@ -1,0 +1,103 @@
+import Netlink
+import Support
+
+/// What the CNI's overlay unwraps has only the rights of the machine that sent it.
+///
+/// Anyone can forge the addresses inside. But a packet keeps its mark when it is unwrapped, so the outer one is marked by its sender:
+///
+/// | sender | the inner packet may |
+/// |---|---|
+/// | a controller or an ordinary Node | go anywhere |
+/// | a worker | be a reply, or go to this Node's pods, a Service or a port that the filter admits |
+/// | a stranger | be a reply, or go to this Node and its pods, as it could without gotunnel, but to no ClusterIP |
+///
+/// Neither of the last two may go on to another Node, which would take it for this one's.
+extension NodeRules {
+    private var isOfWorker: Statement { .markBits(.max, mask: self.input.workerMark) }
+    private var isOfStranger: Statement { .markBits(.max, mask: self.input.strangerMark) }
+
+    mutating func addOverlayOrigins() {
+        self.addSenders()
+        // wg-quick and mwan3 replace a packet's mark with its connection's.
+        let saving: [Ruleset.Rule] = [
+            self.input.workerMark, self.input.strangerMark, self.input.workerMark | self.input.strangerMark,
+        ]
+        .map { [.markBits(.max, mask: $0), .unanswered, .setConnectionMark($0)] }
+        self.add(.init("unwrapped", .filter, .prerouting, priority: -190, saving))
+
+        let toClusterIPs: [Ruleset.Rule] = self.families.compactMap(\.services).map {
+            [self.isOfStranger, .originalDestination(in: $0), .goto("refuse_at_overlay_port")]
+        }
+        // Before `senders`, which marks packets that are yet to be unwrapped.
+        let local: [Ruleset.Rule] = toClusterIPs + [[self.isOfWorker, .goto("unwrapped_of_worker")]]
+        self.add(.init("unwrapped_input", .filter, .input, priority: -22, local))
+        self.add(.init("unwrapped_of_worker", self.openSockets + [[.goto("admitted_ports")]]))
+
+        var forwarded: [Ruleset.Rule] = [
+            [.answerToMarked(self.input.strangerMark), .jump("answer_to_stranger")],
+            [.answerToMarked(self.input.workerMark), .jump("answer_to_worker")],
+        ]
+        forwarded += toClusterIPs + [self.isOfWorker, self.isOfStranger].map { [$0, .goto("unwrapped_onward")] }
+        self.add(.init("unwrapped_forward", .filter, .forward, priority: -22, forwarded))
+        self.addAnswers()
+        let wrapping: [String] = self.families[0].plan.overlayDevices.map(\.name)
+        var rules: [Ruleset.Rule] = [[.established, .accept]]
+        rules += ([self.device] + wrapping).map { [.outputInterface($0), .goto("unwrapped_elsewhere")] }
+        self.add(.init("unwrapped_onward", rules + self.toPods(otherwise: .goto("unwrapped_elsewhere"))))
+        self.add(
+            .init(
+                "unwrapped_elsewhere",
+                [
+                    [self.isOfStranger, .goto("refuse_at_overlay_port")], [.destinationNAT, .goto("not_to_pods")],
+                    [.goto("refuse")],
+                ]))
+    }
+
+    /// Whoever forges an inner source chooses where the replies go, and could then send "replies" there too.
+    private mutating func addAnswers() {
+        let remote: [String] = self.families[0].plan.overlayDevices.map(\.name) + self.machineInterfaces
+        self.add(.init("answer_to_stranger", remote.map { [.inputInterface($0), .drop] }))
+        // Only a Service leads on to another machine, and a worker's own address does not call one through the overlay.
+        var rules: [Ruleset.Rule] = remote.map { [.inputInterface($0), .noDestinationNAT, .drop] }
+        rules += self.each { [[.destination(in: $0.nodes), .noDestinationNAT, .return]] }
+        rules += ([self.device] + self.machineInterfaces).map { [.outputInterface($0), .drop] }
+        self.add(.init("answer_to_worker", rules))
+    }
+
+    private mutating func addSenders() {
+        let ofWorker: Statement = .addMark(self.input.workerMark)
+        // TCP unwraps nothing. A server's device delivers only the packets of workers.
+        var rules: [Ruleset.Rule] = [[.transport(.tcp), .return]]
+        if !self.input.isController {
+            rules += self.each { [[.inputInterface(self.device), .source(in: $0.nonWorkers), .return]] }
+        }
+        rules.append([.inputInterface(self.device), ofWorker, .return])
+        rules += self.families[0].plan.overlayTraffic.map { $0.match + [.goto("to_overlay_port")] }
+        self.add(.init("senders", .filter, .input, priority: -20, rules))
+
+        // All other Nodes reach a worker through the device.
+        var others: [Ruleset.Rule] = [[.jump("accept_inner")]]
+        if !self.input.isWorker {
+            // While this machine's daemon is down, a controller forwards the workers' packets. Anyone can forge that source.
+            others += self.each { [[.source(in: $0.nodes), .addMark(self.input.workerMark | self.input.strangerMark), .accept]] }
+            others += self.each(Self.fromNodes).map { $0 + [.accept] }
+            // A Node's overlay may send from an address that nobody knows, so the port stays open. Cilium's eBPF ignores the mark.
+            if !self.families[0].plan.facts.hasCilium { others.append([.addMark(self.input.strangerMark), .accept]) }
+        }
+        self.add(.init("to_overlay_port", others + [[.goto("refuse_at_overlay_port")]]))
+        self.add(.init("refuse_at_overlay_port", Self.refusal(.overlay)))
+    }
+}
+
+extension NodePlan {
+    var overlayDevices: [MachineFacts.TunnelDevice] { self.facts.tunnelDevices.filter { self.roles.role(of: $0.name) == .pods } }
+
+    /// What the CNI's devices on this machine take from other Nodes. Another program's overlay keeps its port.
+    ///
+    /// The port of flannel and Cilium is included before their device exists, because they check no sender. Calico does.
+    var overlayTraffic: [Traffic] {
+        let usual: Traffic = AdmittedTraffic.overlays[0]
+        let isTaken: Bool = self.facts.tunnelDevices.contains { $0.traffic == usual }
+        return ((isTaken ? [] : [usual]) + self.overlayDevices.map(\.traffic)).withoutDuplicates()
+    }
+}
