@@ -26,6 +26,9 @@ package struct GotunnelClientCommand: AsyncParsableCommand {
     @Flag(help: "Validate the configuration and exit.")
     var check = false
 
+    @Flag(help: BootProtection.help)
+    var protect = false
+
     /// The preflight check that a running process uses before a live upgrade.
     @Flag(help: .hidden)
     var checkStart = false
@@ -40,6 +43,8 @@ package struct GotunnelClientCommand: AsyncParsableCommand {
             print(Faults.isOn(.otherFormat) ? "" : HandoffFormat.range)
             return
         }
+        let protection = BootProtection(role: .client, configuration: self.config)
+        guard !self.protect else { return try protection.run() }
         let program = DaemonProgram<ClientSettings>(name: "gotunnel-client", handoffKinds: GotunnelClient.handoffKinds) {
             path, configEnvironment throws(SettingsError) in
             try SettingsLoader.loadClient(path: path, in: configEnvironment)
@@ -53,6 +58,7 @@ package struct GotunnelClientCommand: AsyncParsableCommand {
         let code = await program.run(
             configuration: self.config, check: self.checkStart ? .start : self.check ? .configuration : nil,
             environment: ProcessInfo.processInfo.environment)
+        if code != 0, !self.check, !self.checkStart { protection.runAfterFailure() }
         throw ExitCode(code)
     }
 }

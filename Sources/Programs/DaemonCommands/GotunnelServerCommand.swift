@@ -27,6 +27,9 @@ package struct GotunnelServerCommand: AsyncParsableCommand {
     @Flag(help: "Validate the configuration and exit.")
     var check = false
 
+    @Flag(help: BootProtection.help)
+    var protect = false
+
     /// The preflight check that a running process uses before a live upgrade.
     @Flag(help: .hidden)
     var checkStart = false
@@ -41,6 +44,8 @@ package struct GotunnelServerCommand: AsyncParsableCommand {
             print(Faults.isOn(.otherFormat) ? "" : HandoffFormat.range)
             return
         }
+        let protection = BootProtection(role: .server, configuration: self.config)
+        guard !self.protect else { return try protection.run() }
         let program = DaemonProgram<ServerSettings>(name: "gotunnel-server", handoffKinds: GotunnelServer.handoffKinds) {
             path, configEnvironment throws(SettingsError) in
             try SettingsLoader.loadServer(path: path, in: configEnvironment)
@@ -56,6 +61,7 @@ package struct GotunnelServerCommand: AsyncParsableCommand {
         let code = await program.run(
             configuration: self.config, check: self.checkStart ? .start : self.check ? .configuration : nil,
             environment: ProcessInfo.processInfo.environment)
+        if code != 0, !self.check, !self.checkStart { protection.runAfterFailure() }
         throw ExitCode(code)
     }
 }

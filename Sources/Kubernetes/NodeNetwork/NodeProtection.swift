@@ -1,0 +1,22 @@
+import Addresses
+import Netlink
+import Settings
+
+/// Closes the ways of the node network from its stored state, for a machine whose daemon has not run since it booted. What belongs
+/// in the tunnel is then dropped, and no stranger enters, as after a crash.
+package enum NodeProtection {
+    /// Does nothing if the machine has no place in a node network, or has the rules already. Blocks.
+    package static func install(
+        role: Role, stateDirectory: String, _ settings: NodeNetworkSettings = .init(), intercept: InterceptSettings = .init(),
+        podCIDRs: [CIDR] = []
+    ) throws(KernelError) {
+        guard let stored = NodeAssignmentFile(directory: stateDirectory).load(as: role),
+            try !Nftables.hasRules(in: NodeRules.table)
+        else { return }
+        var reconciler = NodeReconciler()
+        try reconciler.protect(
+            NodeInput(
+                assignment: stored.assignment, learned: stored.learned, intercept: intercept, ownPorts: settings.allowedPorts,
+                statedPodCIDRs: podCIDRs, statedRoles: settings.interfaceRoles))
+    }
+}
