@@ -49,7 +49,6 @@ def test_each_required_feature_is_named_before_any_change(world, without):
     for feature, name in REQUIRED.items():
         assert f"nothing was changed: this machine's kernel lacks {name}, which" in refusal(feature, invitation)
     assert "lacks nft_tproxy" in refusal("tproxy", invitation, "--no-node-network")
-    assert "lacks nft_redir" in refusal("redir", world["c1"].invite("--controller"), "--advertise", "192.168.1.11")
     assert network_state("w1") == before
     assert world["c1"].ctl("enrolment", "list")["workers"] == []
 

@@ -132,10 +132,12 @@ def test_what_a_pod_sends_by_the_fallback_route_has_its_nodes_source(world):
     lay_out(world, "c1", "c2")
     set_up(world, "c1", "c2")
     world.pod("far-pod", "10.244.0.5", "c2")
+    world.put_node("nas", NAS)
+    wait_for("both know that Node", lambda: all(NAS in ruleset(name) for name in ("c1", "c2")))
     wait_for("c2 has its fallback", lambda: "metric 17001" in run("c2", "ip route"))
     world["c2"].stop()
     assert wait_for_answer("far-pod", world.node("w1"), "w1") == INTERNAL["c2"]
-    # A machine of the LAN keeps its own, or c1 would not track its datagrams, and refuse the replies.
+    # A Node with a route by hand keeps its own.
     run("nas", f"ip route add 198.19.0.0/16 via {INTERNAL['c2']}", "sysctl -w net.ipv4.conf.all.accept_redirects=0")
     assert ask("nas", world.node("w1"), TRANSFER_PORT, socket.SOCK_DGRAM).startswith("w1 ")
 

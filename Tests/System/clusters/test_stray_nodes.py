@@ -17,9 +17,9 @@ pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 C1, HOME, VPS = "203.0.113.11", "192.168.1.10", "198.51.100.7"
 
 
-def overlay_leaves(address, towards=INTERNET):
-    """Whether what c1's flannel would send to that Node can be read at the next hop."""
-    with Wiretap(towards) as wiretap, network_namespace("c1"), socket.socket(type=socket.SOCK_DGRAM) as overlay:
+def overlay_leaves(address, towards=INTERNET, sender="c1"):
+    """Whether what the sender's flannel would send to that Node can be read at the next hop."""
+    with Wiretap(towards) as wiretap, network_namespace(sender), socket.socket(type=socket.SOCK_DGRAM) as overlay:
         with suppress(PermissionError):
             overlay.sendto(record("pod"), (address, 8472))
         overlay.sendto(record("control"), (address, 9))
@@ -52,8 +52,10 @@ def test_the_controller_names_the_worker_and_sends_no_overlay_in_the_clear(world
     assert overlay_leaves(HOME)
     world.put_node("raspberrypi", HOME)
     wait_for("its overlay is dropped", lambda: not overlay_leaves(HOME))
+    wait_for("the drops are reported", lambda: any(row.get("via") == "guard" for row in world["c1"].routes()))
     assert says(world, "raspberrypi has the LAN address of the worker w1")
     assert not says(world, "--node-ip")
+    assert not says(world, "ip route add")
     world.wait_until_connected("w1", "c1")
 
     world["w1"].stop()
@@ -70,6 +72,18 @@ def test_the_controller_names_the_worker_and_sends_no_overlay_in_the_clear(world
     wait_for("its overlay is dropped", lambda: not overlay_leaves(HOME))
     world.apis[0].delete(kubeapi.NODES, "raspberrypi")
     wait_for("the address is forgotten", lambda: overlay_leaves(HOME))
+
+
+def test_an_ordinary_node_sends_no_overlay_in_the_clear_either(world):
+    set_up(world)
+    world.host("n1", "203.0.113.21")
+    world.put_node("n1", "203.0.113.21")
+    world.join("n1", "--node-ip", "203.0.113.21")
+    assert overlay_leaves(HOME, sender="n1")
+    world.put_node("raspberrypi", HOME)
+    wait_for("its overlay is dropped", lambda: not overlay_leaves(HOME, sender="n1"))
+    world.apis[0].delete(kubeapi.NODES, "raspberrypi")
+    wait_for("the address is forgotten", lambda: overlay_leaves(HOME, sender="n1"))
 
 
 @pytest.mark.long

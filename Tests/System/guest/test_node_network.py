@@ -12,7 +12,7 @@ from tunnelkit.machines import Machine
 from support.processes import supervised, temporary_directory
 
 from . import overlay
-from .machine import ROUTER
+from .cluster import serve_kubernetes
 
 pytestmark = pytest.mark.root
 
@@ -42,11 +42,8 @@ def nodes(guests, terminal):
     with temporary_directory() as directory, supervised(directory) as children:
         listed = [distribution.controller_node("c1", ADDRESSES["c1"], IPV6["c1"]),
                   kubeapi.node("w1", ADDRESSES["w1"], IPV6["w1"]), kubeapi.node("n1", ORDINARY)]
-        distribution.start_apiserver(directory, [ADDRESSES["c1"]], listed)
-        children.start("apiserver", ["socat", f"TCP-LISTEN:6443,bind={ROUTER},fork", "TCP:127.0.0.1:6443"])
-        c1.write("/usr/local/bin/kubectl", distribution.kubectl_script(directory, {"cluster.server": f"https://{ROUTER}:6443"}))
-        c1.run(f"chmod +x /usr/local/bin/kubectl; touch /etc/admin.yaml; ip address add {ADDRESSES['c1']}/32 dev lo")
-        c1.run(f"ip address add {IPV6['c1']} dev lo")
+        serve_kubernetes(c1, ADDRESSES["c1"], listed, directory, children)
+        c1.run(f"ip address add {ADDRESSES['c1']}/32 dev lo; ip address add {IPV6['c1']} dev lo")
         terminal.enter("w1", "gotunnelctl leave --yes")
         terminal.enter("c1", "gotunnelctl init --kubeconfig /etc/admin.yaml --yes")
         terminal.enter("c1", "gotunnelctl invite w1")

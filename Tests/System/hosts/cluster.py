@@ -12,10 +12,11 @@ from tunnelkit.topology import INTERNET
 from . import flannel
 from .cluster_network import SERVER_PORT, ClusterNetwork
 from .cluster_parts import Office, Place, Proxy, Subnets
+from .parts import KNOWN_BRIDGES
 from .stranger import Neighbour, Overlay, door_of
 from .watch import WATCHED_PORT
 
-DNS_PORT, PROXY_PORT, DATABASE_PORT = 53, 3128, 5432
+DNS_PORT, PROXY_PORT, HOST_PORT, DATABASE_PORT = 53, 3128, 5000, 5432
 WORKERS = "w1", "w2"
 
 
@@ -26,6 +27,10 @@ class Cluster:
         self.network = ClusterNetwork(world, layout)
         self.controllers = list(self.network.places)
         self.nodes = [*self.controllers, "n1", *WORKERS]
+        has_containers = layout.worker.container_bridge in KNOWN_BRIDGES
+        self.callers = ["w1", "w1-pod", *(["w1-container"] if has_containers else [])]
+        self.members = {}
+        """Of flannel, once every Node has its address."""
         self.link_port = layout.link_port.value
         dialled_ports = {self.link_port} if layout.proxy is Proxy.NONE else {self.link_port, PROXY_PORT}
         self.listed_ports = sorted({DATABASE_PORT, *dialled_ports})
@@ -52,8 +57,17 @@ class Cluster:
             wait_for(f"{name} has its address", world[name].node_address)
             self._register(name)
         self.network.w1.wait_until_its_pods_are_known()
+        self.members = {name: self._member(name) for name in self.nodes}
         for name in self.nodes:
-            flannel.start(self._member(name), [self._member(other) for other in self.nodes if other != name])
+            self.start_flannel(name)
+        world.pod("c1-pod", self.c1_pod, "c1")
+
+    @property
+    def c1_pod(self):
+        return self.members["c1"].address.removesuffix(".0") + ".5"
+
+    def start_flannel(self, name):
+        flannel.start(self.members[name], [member for other, member in self.members.items() if other != name])
 
     def _set_up_controller(self, name):
         world, public = self.world, self.network.public[name]
@@ -114,18 +128,18 @@ class Cluster:
         node["metadata"]["annotations"] = member.annotations
         self.world.put(kubeapi.NODES, node | {"spec": {"podCIDRs": [f"{member.address}/24"]}})
 
-    def doors_that_open(self):
-        """The internet's router tries each Node that it is a neighbour of: by routes, and at a worker's overlay port."""
+    def doors_that_open(self, names=None):
+        """The internet's router tries each Node that it is a neighbour of: by routes, and at the overlay's port."""
         is_behind_nat = self.layout.office is Office.BEHIND_NAT
         in_the_office = [] if is_behind_nat else [*self.network.controllers_at(Place.OFFICE), "n1"]
         opened = []
-        for name in *WORKERS, *in_the_office, *self.network.controllers_at(Place.HOSTER):
+        for name in {*WORKERS, *in_the_office, *self.network.controllers_at(Place.HOSTER)} & set(names or self.nodes):
             other = "w1" if name == "w2" else "w2"
-            overlay, pods = Overlay(flannel.DEVICE, flannel.PORT, self._member(name).mac), self._member(other).address
+            overlay, pods = Overlay(flannel.DEVICE, flannel.PORT, self.members[name].mac), self.members[other].address
             stranger = Neighbour(INTERNET, self.network.public[name])
-            with door_of(name, overlay) as door:
+            with door_of(name, overlay, counts_unwrapped=name in WORKERS) as door:
                 opened += [(name, target) for target in (self.internal_ip(other), pods) if door.routes(stranger, target)]
-                if name in WORKERS and door.unwraps(stranger, overlay, pods):
+                if door.unwraps(stranger, overlay, pods):
                     opened.append((name, "the overlay's port"))
         return opened
 
@@ -135,11 +149,25 @@ class Cluster:
         flows = *self._to_nodes(), *self._to_the_database(), *self._in_the_overlay(), *self._to_the_workers_nas()
         return [flow for flow in flows if not self._is_exempt(flow)]
 
+    def flows_to_a_host_port(self):
+        """No daemon hears of that port. It comes and goes on c1, and the other Nodes never have it."""
+        targets = "c1", "n1", *self.network.controllers_at(Place.HOSTER)[:1]
+        return [Flow(source, target, self.internal_ip(target), HOST_PORT) for source, target in product(self.callers, targets)]
+
+    def open_the_host_port(self):
+        run("c1", f"""nft table ip ports {{ chain in {{ type nat hook prerouting priority -100 ;
+            fib daddr type local meta l4proto {{ tcp, udp }} th dport {HOST_PORT} dnat to {self.c1_pod} ; }} ; }}""")
+
+    def close_the_host_port(self):
+        run("c1", "nft delete table ip ports")
+
     def _to_nodes(self):
         """An echo travels the other way, but only a Node's own calls show how it starts a connection to a worker."""
         others = [name for name in self.nodes if name != "w1"]
         for source, target, port in product(("w1", "w1-pod"), others, (WATCHED_PORT, *self.allowed_ports)):
             yield Flow(source, target, self.internal_ip(target), port)
+        for source in self.callers[2:]:
+            yield Flow(source, "c1", self.internal_ip("c1"), WATCHED_PORT)
         for source in others:
             yield Flow(source, "w1", self.internal_ip("w1"), WATCHED_PORT)
 
@@ -149,9 +177,9 @@ class Cluster:
         yield Flow("w2", "database", self.network.database, DATABASE_PORT)
 
     def _in_the_overlay(self):
-        """The port is a listed one, because the listed range may contain the pods."""
+        """A pod's port is a listed one, because the listed range may contain the pods. A Node admits no such port."""
         for name in *self.controllers, "n1":
-            yield Flow("w1-pod", name, self._member(name).address, DATABASE_PORT)
+            yield Flow("w1-pod", name, self._member(name).address, WATCHED_PORT)
         yield Flow("w1-pod", "w2-pod", self.network.w2.pods.machine[4], DATABASE_PORT)
         yield Flow("c1", "w2-pod", self.network.w2.pods.machine[4], DATABASE_PORT)
 

@@ -1,7 +1,7 @@
 """What a seed makes of the parts that clusters have, and of what happens to them. Pure."""
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 from .parts import DefaultRoute, Overlap, Parts, draw_parts
@@ -83,6 +83,12 @@ class Event(ClusterPart):
     LOST_ROUTES = "kill_daemons_and_remove_their_routes"
     LOST_RULES = "kill_daemons_and_remove_their_rules"
     RESET_LINK = "reset_the_links"
+    BOOT = "reboot_each_machine"
+    FLUSH = "flush_the_rulesets"
+
+
+LATER_EVENTS = Event.BOOT, Event.FLUSH
+"""A seed draws their places last, so that it keeps its other parts."""
 
 
 @dataclass(frozen=True)
@@ -107,6 +113,8 @@ class Layout:
     has_direct_links: bool
     events: tuple
     subnets: Subnets
+    prompt_daemons: tuple = ()
+    """These machines boot with their daemon."""
 
 
 FURTHER_CONTROLLERS = [
@@ -126,11 +134,16 @@ def generate(seed):
 
     # The generated hosts have these parts. Here, w1 needs a default route to the office, and node_cidr stays free.
     left_out = {DefaultRoute.NONE, Overlap.LAN_IN_NODE_CIDR, Overlap.ROUTE_INTO_NODE_CIDR, Overlap.LAN_IS_UNUSED_POD_CIDR}
-    return Layout(
+    first_events = [event for event in Event if event not in LATER_EVENTS]
+    layout = Layout(
         worker=draw_parts(rng, (4,), left_out) if chance(0.6) else Parts((4,), rp_filter=1),
         office=draw(Office), further_controllers=draw(FURTHER_CONTROLLERS),
         announcing=tuple(name for name in ANNOUNCERS if chance(0.3)),
         pool=draw(Pool), is_office_in_pool=chance(0.5), masquerades_pods=chance(0.7),
         link_port=draw(LinkPort), names_servers=chance(0.4), proxy=draw(Proxy), listed=draw(Listed),
-        has_direct_links=chance(0.5), admits_exempt_ports=chance(0.7), events=tuple(rng.sample(list(Event), len(Event))),
-        subnets=rng.choice([Subnets.ONE, *Subnets]))
+        has_direct_links=chance(0.5), admits_exempt_ports=chance(0.7),
+        events=tuple(rng.sample(first_events, len(first_events))), subnets=rng.choice([Subnets.ONE, *Subnets]))
+    events = list(layout.events)
+    for event in LATER_EVENTS:
+        events.insert(rng.randrange(len(events) + 1), event)
+    return replace(layout, events=tuple(events), prompt_daemons=tuple(name for name in ("w1", "n1", "c1") if chance(0.3)))

@@ -4,6 +4,7 @@ import json
 import signal
 from contextlib import ExitStack, contextmanager
 
+from tunnelkit import commands
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import connect, run
 from tunnelkit.senders import ROUNDS_PER_SECOND, Calls, Datagrams, Echoes, Flow, Senders, Session
@@ -12,6 +13,7 @@ from tunnelkit.wiretap import RECORD_SIZE, Wiretap, record
 
 from support.doctor import doctor
 
+from . import flannel
 from .changes import DEVICE
 from .cluster import PROXY_PORT
 from .cluster_network import OFFICE
@@ -23,6 +25,7 @@ A_MOMENT = ROUNDS_PER_SECOND
 """Rounds in which every sender has its turn."""
 UNTIL_THE_GATEWAY_CHANGES = 7 * ROUNDS_PER_SECOND
 FALLBACK_METRIC = 17001
+TABLE = "gotunnel_nodes"
 KERNELS_OWN_RULES = 0, 32766, 32767
 
 
@@ -45,6 +48,13 @@ class Events:
         """Until the daemon has opened its device, the fallback route would hide whether it carries anything."""
         self.world[name].start()
         wait_for(f"{name} has opened its device", lambda: "LOWER_UP" in run(name, f"ip link show {DEVICE}"))
+
+    @contextmanager
+    def host_port(self, guests):
+        self.cluster.open_the_host_port()
+        self.watch.assert_all_arrive(guests, "after a hostPort has appeared", only=lambda flow: flow.target == "c1")
+        yield
+        self.cluster.close_the_host_port()
 
     # Servers
 
@@ -193,6 +203,63 @@ class Events:
             for name in names:
                 self._start(name)
             self._assert_all_works(f"after {subject} were removed")
+
+    def reboot_each_machine(self):
+        """Some daemons start at once, and the others long after their machine has its network."""
+        for name in "w1", "n1", "c1":
+            is_late = name not in self.cluster.layout.prompt_daemons
+            when = f"after a boot of {name} {'without' if is_late else 'with'} its daemon"
+            self._boot(name)
+            if is_late:
+                self._hold(when, 2 * A_MOMENT)
+                assert self.cluster.doors_that_open([name]) == [], when
+            self._start(name)
+            self._assert_all_works(when)
+
+    def _boot(self, name):
+        """The machine loses what its kernel had, and runs the protecting unit before it gets its network."""
+        machine = self.world[name]
+        self.world.children.kill(name)
+        with self._offline(name):
+            self._remove_routes(name)
+            self._remove_rules(name)
+            run(name, f"ip link delete {DEVICE}", f"nft delete table inet {TABLE}", "conntrack -F")
+            # As under systemd, the boot goes on if that fails.
+            commands.attempt(*machine.launcher, machine.programs / f"gotunnel-{machine.role}", "--protect", "--config",
+                             machine.configuration)
+            # It has gone with the device that had its address.
+            if DEVICE in run(name, "ip link") and flannel.DEVICE not in run(name, "ip link"):
+                self.cluster.start_flannel(name)
+
+    @contextmanager
+    def _offline(self, name):
+        if name == "w1":
+            self.network.w1.set_lines("down")
+            yield
+            self.network.w1.set_lines("up")
+            self.network.w1.add_routes([4])
+        else:
+            run(name, "tc qdisc add dev eth0 root pfifo limit 0")
+            yield
+            run(name, "tc qdisc delete dev eth0 root")
+
+    def flush_the_rulesets(self):
+        """A running daemon restores its table within an instant, so they are also flushed without."""
+        def flush(*names):
+            for name in names:
+                run(name, f"nft delete table inet {TABLE}")
+                wait_for(f"{name} has its table again", lambda name=name: TABLE in run(name, "nft list tables"))
+
+        flush("w1", "w2", "n1")
+        self._assert_all_works("after a flush")
+        # docs/reference/packet-paths.md names the answers to these.
+        self.watch.settle(self.senders, "before a flush", but=[
+            sender for sender in self.senders.all if isinstance(sender, Datagrams) and sender.flow.target == "database"])
+        flush(*self.cluster.controllers)
+        self._assert_all_works("after a flush on the controllers")
+        self.watch.settle(self.senders, "after a flush on the controllers")
+        self._kill_daemons_and_remove("nftables", lambda name: run(name, f"nft delete table inet {TABLE}"))
+        assert self.cluster.doors_that_open() == []
 
     @staticmethod
     def _remove_routes(name):

@@ -161,15 +161,6 @@ class Host:
         """The pod, the container or the NAS."""
         return Neighbour(f"{self.name}-{kind}", self.behind[f"{self.name}-{kind}"].router[version])
 
-    def may_be_private_network(self, neighbour):
-        """Whether a controller or an ordinary Node may take the neighbour for a part of the cluster's own network."""
-        if neighbour.place != INTERNET:
-            return neighbour.place != f"{self.name}-nas" or self.parts.overlap is not Overlap.LAN_IN_NODE_CIDR
-        # Every line has addresses of 100.64.0.0/10. One without a default route looks like Tailscale.
-        without_router = {self.uplink.machine[4]: self.parts.default_route is DefaultRoute.NONE,
-                          self.vpn.machine[4]: self.parts.vpn is VPN.SPLIT}
-        return without_router.get(neighbour.door, False)
-
     def wait_until_its_pods_are_known(self):
         """An unknown CNI shows only by the Node's podCIDR. Until then its pods are neighbours, and their flows keep that way."""
         pods = {"name": self.parts.cni.value, "role": "pods"}.items()

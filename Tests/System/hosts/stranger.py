@@ -73,9 +73,10 @@ class Door:
 
 
 @contextmanager
-def door_of(node, *overlays):
+def door_of(node, *overlays, counts_unwrapped=True):
+    """Without `counts_unwrapped`, a packet has entered only once it goes on to another Node."""
     devices = "{ " + ", ".join(["gotunnel0", *(overlay.name for overlay in overlays)]) + " }"
     with (counting(node, "prerouting", f"udp sport {PORT}", "inet") as arrived,
           counting(node, "postrouting", f"oifname {devices} udp dport {PORT}", "inet") as routed,
           counting(node, "prerouting", f"iifname {devices} udp dport {PORT}", "inet") as unwrapped):
-        yield Door(arrived, lambda: routed() + unwrapped())
+        yield Door(arrived, lambda: routed() + (unwrapped() if counts_unwrapped else 0))

@@ -53,7 +53,7 @@ def test_a_refusal_names_the_key_that_admits_the_lan_and_closing_it_ends_its_con
     assert site.w1.lan.machine[4] in reason
     assert "interfaces: {lan: [lan0]}" in reason
     assert any(line.startswith("warning from lan0") for line in doctor(world["w1"], "nodes"))
-    assert "from lan0" not in json.dumps(world["w1"].status()), "a stranger cannot make the worker report a finding"
+    assert "from lan0" not in world.must("c1", "nodes", "w1"), "a stranger cannot make the worker report a finding"
     assert_saved_ruleset_loads("w1")
 
     give_role(world, "w1", "lan", "lan0")
@@ -94,27 +94,6 @@ def test_a_stranger_on_the_line_is_listed_but_no_warning(world):
     site = set_up(world)
     assert [row["destination"] for row in wait_for("routes lists it", rows)] == ["from eth0"]
     assert [line for line in doctor(world["w1"], "nodes") if "from eth0" in line] == []
-
-
-def test_the_file_of_an_earlier_version_keeps_its_lan_and_no_later_one(world):
-    site = set_up(world)
-    file = world["w1"].state / "node-network.json"
-    world["w1"].stop()
-    file.write_text(json.dumps({key: value for key, value in json.loads(file.read_text()).items() if key != "inheritedLANs"}))
-    world["w1"].start()
-    wait_for("the LAN is stored", lambda: json.loads(file.read_text()).get("inheritedLANs") == ["lan0"])
-
-    world.cable("eth7", w1="10.20.0.10", lab="10.20.0.66")
-    world["w1"].stop()
-    world["w1"].start()
-    site.wait_until_linked()
-    assert ask("w1-nas", world.node("w2"), TRANSFER_PORT) == f"w2 {world.node('w1')}"
-    with door_of("w1") as door:
-        assert not door.routes(Neighbour("lab", "10.20.0.10"), world.node("w2"))
-    (warning,) = [line for line in doctor(world["w1"], "nodes") if "lan0" in line and line.startswith("warning")]
-    assert "interfaces: {lan: [lan0]}" in warning
-    give_role(world, "w1", "lan", "lan0")
-    wait_for("the warning is gone", lambda: "from lan0" not in interface_rows(world, "w1"))
 
 
 def test_a_neighbour_cannot_pass_its_packets_off_as_replies(world):
@@ -161,22 +140,27 @@ def rent_a_controller(world):
     world.wait_until_connected("w1", "c1")
 
 
-def test_a_controller_forwards_for_nodes_and_private_networks_only(world):
+def test_a_controller_forwards_only_for_nodes_and_names_the_key_for_the_others(world):
     rent_a_controller(world)
     world.host("n1", "203.0.113.21")
     world.put_node("n1", "203.0.113.21")
     world.cable("eth1", c1="10.0.0.11", nas="10.0.0.50")
     world.cable("tailscale0", c1="100.101.0.11", laptop="100.101.0.7")
-    admitted = [Neighbour("n1", C1), Neighbour("nas", "10.0.0.11"), Neighbour("laptop", "100.101.0.11")]
+    nas = Neighbour("nas", "10.0.0.11")
     run("c1", "sysctl -w net.ipv4.conf.all.rp_filter=2")
+
+    def refusal():
+        assert not door.routes(nas, world.node("w1"))
+        return interface_rows(world, "c1").get("from eth1")
+
     with door_of("c1") as door:
-        for neighbour in admitted:
-            wait_for(f"{neighbour.place} gets in", lambda neighbour=neighbour: door.routes(neighbour, world.node("w1")))
-        assert not door.routes(Neighbour("customer", C1), world.node("w1"))
-        run("customer", "ip address flush dev eth0", "ip address add 10.0.0.66/32 dev eth0", f"ip route add {C1} dev eth0")
-        assert not door.routes(Neighbour("customer", C1), world.node("w1")), "a private source on the public line"
-        give_role(world, "c1", "outside", "eth1")
-        wait_for("the LAN is closed", lambda: not door.routes(admitted[1], world.node("w1")))
+        wait_for("a Node gets in", lambda: door.routes(Neighbour("n1", C1), world.node("w1")))
+        for stranger in Neighbour("customer", C1), Neighbour("laptop", "100.101.0.11"):
+            assert not door.routes(stranger, world.node("w1"))
+        reason = wait_for("routes names the refusal", refusal)["reason"]
+        assert "10.0.0.50" in reason and "interfaces: {lan: [eth1]}" in reason
+        give_role(world, "c1", "lan", "eth1")
+        wait_for("the LAN is open", lambda: door.routes(nas, world.node("w1")))
 
 
 def test_doctor_warns_while_a_controllers_overlay_port_is_public(world):
@@ -220,6 +204,7 @@ def test_containers_keep_a_resolver_on_a_controller_in_another_vlan(world):
     world.join("w1")
     world.wait_until_connected("w1", "c1")
     assert "gotunnel0" in run("w1", "ip route get 192.168.1.11 ipproto tcp dport 22"), "every other port enters the tunnel"
+    wait_for("w1 has found its own way", lambda: ask("container", "192.168.1.11", 53, timeout=1) == "c1 192.168.20.10")
     for kind in socket.SOCK_DGRAM, socket.SOCK_STREAM:
         assert ask("container", "192.168.1.11", 53, kind) == "c1 192.168.20.10"
     world.set_settings("kubernetes: {allow_ports: [53]}")

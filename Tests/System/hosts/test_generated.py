@@ -130,8 +130,8 @@ class Journey:
                     if version in self.site.families:
                         found[neighbour, "node_cidr"] = door.routes(neighbour, self.world.node("w2", version))
                         expected[neighbour, "node_cidr"] = is_inner
-                    # An ordinary Node's private network keeps its way to the pods, and an unknown overlay is the operator's.
-                    if not (is_ordinary and (w1.may_be_private_network(neighbour) or w1.parts.cni is CNI.UNKNOWN)):
+                    # On an ordinary Node, an unknown overlay is the operator's.
+                    if not (is_ordinary and w1.parts.cni is CNI.UNKNOWN):
                         found[neighbour, "pods"] = door.routes(neighbour, far_end)
                         expected[neighbour, "pods"] = is_inner
                     if version == outer_version and not is_inner and not is_ordinary:
@@ -141,10 +141,10 @@ class Journey:
             assert door.unwraps(itself, overlay, W2_PODS.router[4]), "the stranger's packet is one that the overlay takes"
         assert {attempt: got_in for attempt, got_in in found.items() if got_in != expected[attempt]} == {}
 
-    def assert_no_provider_enters_by_the_controller(self):
+    def assert_no_neighbour_enters_by_the_controller(self):
         c1 = self.site.c1
-        attempts = [(provider, self.world.node("w2", version)) for version in self.site.families
-                    for provider in c1.providers(version) if not c1.may_be_private_network(provider)]
+        attempts = [(neighbour, self.world.node("w2", version)) for version in self.site.families
+                    for neighbour in (*c1.providers(version), c1.neighbour("nas", version))]
         with door_of("c1") as door:
             assert door.routes(c1.neighbour("pod", 4), self.world.node("w2"))
             assert [attempt for attempt in attempts if door.routes(*attempt)] == []
@@ -194,7 +194,7 @@ class Journey:
         self.plug_in()
 
     def boot_before_the_routes(self):
-        """No sender may run meanwhile, because nothing guards a machine before its daemon has started."""
+        """No sender runs meanwhile. The generated clusters boot under traffic."""
         self.kill()
         self.unplug()
         for host in self.site.disturbed:
@@ -246,7 +246,7 @@ def test_a_machine_keeps_what_it_had_and_opens_only_what_is_named(world, seed):
             journey.assert_all_works("after join")
             journey.assert_only_the_named_ports_are_open()
             journey.assert_no_stranger_enters_by_the_worker()
-            journey.assert_no_provider_enters_by_the_controller()
+            journey.assert_no_neighbour_enters_by_the_controller()
             journey.assert_doctor_finds_no_fault()
             for host in site.hosts:
                 assert_saved_ruleset_loads(host.name)

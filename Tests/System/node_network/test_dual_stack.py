@@ -5,6 +5,7 @@ import struct
 from itertools import permutations
 
 import pytest
+from tunnelkit.commands import wait_for
 from tunnelkit.hosts import (
     KUBELET_PORT,
     SSH_PORT,
@@ -57,6 +58,24 @@ def test_every_node_reaches_every_other_from_its_internal_ip(site):
         assert site.reasons(host).strip() == ""
     # flanneld would choose it.
     assert "inet6" not in run("c1", "ip address show gotunnel0")
+
+
+def test_no_overlay_leaves_for_another_address_of_a_worker(site):
+    provider, wrong = "fd00:77::1", "2001:db8:77::5"
+
+    def leaves(port):
+        return ask("c1", wrong, port, socket.SOCK_DGRAM, timeout=0.1) != "PermissionError"
+
+    run("c1", "ip link add uplink up type veth peer name provider", "ip link set provider up",
+        f"ip route add default via {provider} dev uplink onlink metric 1")
+    try:
+        assert leaves(8472)
+        site.put_node("w1", site.node("w1"), wrong)
+        wait_for("the overlay is dropped", lambda: not leaves(8472))
+        assert leaves(9)
+    finally:
+        site.put_node("w1", site.node("w1"), site.node("w1", 6))
+        run("c1", "ip link delete uplink")
 
 
 def test_the_filter_admits_the_same_ports(site):

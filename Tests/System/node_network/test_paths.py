@@ -57,7 +57,8 @@ def test_vxlan_between_workers(site):
         ends = f"local {site.node(host)} remote {site.node(other)}"
         run(host, f"ip link add overlay up mtu 1450 type vxlan id 1 dstport 8472 {ends}",
             f"ip address add 10.244.0.{number}/24 dev overlay")
-    assert ask("w1", "10.244.0.2", SSH_PORT) == "w2 10.244.0.1"
+    assert ask("w1", "10.244.0.2", TRANSFER_PORT) == "w2 10.244.0.1"
+    assert ask("w1", "10.244.0.2", SSH_PORT) == "ConnectionRefusedError"
     with transfer_from("w1", "10.244.0.2") as transfer:
         transfer.progress()
 

@@ -58,14 +58,12 @@ def test_nothing_is_lost(pair):
     assert (("pod", pair.world.node("c1", 6), SSH_PORT, TCP) in before) == is_reachable
     assert before["router", HOME, HOST_PORT, UDP] == before["router", HOME_IPV6, HOST_PORT, UDP] == "pod"
 
-    with connect("w1", pair.internal_ip if is_reachable else HOME_GATEWAY, TRANSFER_PORT) as older:
+    with connect("w1", pair.internal_ip if is_reachable else HOME_GATEWAY, SSH_PORT) as older:
         older.recv(100)
         pair.join()
         older.send(b"!")
         assert older.recv(1) == b"!"
-    # As docs/reference/node-network.md says of a Node in the LAN: a UDP server on an admitted port answers it from the
-    # node address.
-    assert before.items() - record(pair).items() <= {(("c1", home, TRANSFER_PORT, UDP), "w1") for home in (HOME, HOME_IPV6)}
+    assert before.items() - record(pair).items() == set()
     for version in 4, 6:
         address, controller = pair.world.node("w1", version), pair.world.node("c1", version)
         for source in "w1", "pod":

@@ -50,11 +50,11 @@ def test_a_lookup_that_bypasses_netfilter_leads_to_a_public_controller(world):
     set_up(world)
     world.pod("pod", "10.244.1.2", "w1")
     run("w1", "nft table ip cni { chain out { type nat hook postrouting priority 100 ; ip saddr 10.244.1.2 masquerade ; } ; }")
-    serve("c1", SSH_PORT)
     run("w1", "ip link add cilium_host type bridge")
-    wait_for("the rules for Cilium are there", lambda: "ipproto sctp" in run("w1", "ip rule"))
+    serve("c1", SSH_PORT)
+    wait_for("w1 has heard of that program", lambda: device(f"ipproto tcp dport {SSH_PORT}") == "eth0")
     rules = run("w1", "ip rule")
-    assert [device(f"ipproto tcp dport {port}") for port in (6443, 10250, SSH_PORT)] == ["gotunnel0", "gotunnel0", "eth0"]
+    assert [device(f"ipproto tcp dport {port}") for port in (6443, 10250, 9100)] == 3 * ["gotunnel0"]
     assert ask("pod", C1, SSH_PORT) == "c1 198.51.100.11"
     # The order matters, also after another program has removed a rule.
     run("w1", f"ip rule delete priority 92 from {world.node('w1')}")

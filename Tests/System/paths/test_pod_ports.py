@@ -95,8 +95,8 @@ def test_a_controllers_port_stays_in_the_tunnel_without_its_pod_and_across_a_reb
         return "gotunnel0" in run("w1", f"ip route get {world.node('c1')} ipproto tcp dport 6379")
 
     with host_network_pod(world, "c1", 6379):
-        wait_for("w1 takes the tunnel", is_carried)
-        wait_for("c1 has stored the port", lambda: "6379" in (world["c1"].state / "node-network.json").read_text())
+        assert is_carried()
+        wait_for("c1 has opened the port", is_listening)
     wait_for("c1 has closed the port", lambda: not is_listening())
     in_the_clear = count_packets(INTERNET, "prerouting", "tcp dport 6379")
     for name in "c1", "w1":
@@ -111,13 +111,11 @@ def test_a_controllers_port_stays_in_the_tunnel_without_its_pod_and_across_a_reb
     assert ask("w1", world.node("c1"), 6379) == "c1 198.51.100.11"
 
 
-def test_allow_ports_takes_a_public_controllers_host_port_into_the_tunnel(world):
+def test_a_public_controllers_host_port_is_in_the_tunnel(world):
     world.pod("registry", "10.244.0.5", "c1")
     serve("registry", 5000)
     run("c1", "nft table ip ports { chain in { type nat hook prerouting priority -100 ; "
               "tcp dport 5000 dnat to 10.244.0.5 ; } ; }")
-    assert ask("w1", world.node("c1"), 5000) == "registry 198.51.100.11"
-    world.set_settings("kubernetes: {pod_ports: true, allow_ports: [5000]}")
     wait_for("w1 takes the tunnel", lambda: ask("w1", world.node("c1"), 5000) == f"registry {world.node('w1')}")
 
 

@@ -16,7 +16,6 @@ HOME_ADDRESS = "192.168.1.11"
 STRAY_NODE = "raspberrypi"
 LAN, POD_BRIDGE = "eth1", "br-unknown"
 POD_RANGE = "10.244.1.0/24"
-POD_PORT = 6379
 
 
 class Cloud(World):

@@ -5,7 +5,7 @@ import shutil
 import pytest
 from tunnelkit.commands import run, wait_for
 
-from .cloud import HOME_ADDRESS, LAN, POD_BRIDGE, POD_PORT, SETTINGS, STRAY_NODE, Cloud
+from .cloud import HOME_ADDRESS, LAN, POD_BRIDGE, STRAY_NODE, Cloud
 from .recording import recordings_with
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft"), recordings_with("cloud")]
@@ -16,12 +16,12 @@ def world(site, recording):
     return Cloud(site.programs, site.children)
 
 
-def test_a_worker_keeps_the_roles_of_its_interfaces(world):
-    # A worker that took its file for one of an earlier version would open this interface too.
-    world.cable("eth2", w1="10.20.0.10", lab="10.20.0.66")
+def test_a_worker_keeps_its_pods_interface_and_admits_an_inherited_lan_once_that_is_listed(world):
     world["w1"].start()
-    expected = {LAN: "lan", POD_BRIDGE: "pods", "eth2": "outside"}
+    expected = {LAN: "outside", POD_BRIDGE: "pods"}
     world.wait(f"w1 has the roles {expected}", lambda: expected.items() <= world.roles().items())
+    world["w1"].drop_in(f"kubernetes: {{interfaces: {{lan: [{LAN}]}}}}")
+    world.must("w1", "reload")
     world["c1"].start()
     world.wait_until_camera_is_admitted()
 
@@ -34,15 +34,6 @@ def test_a_controller_keeps_its_neighbour_and_the_stray_node(world):
         wait_for("c1 names the Node", lambda: f"{STRAY_NODE} has the LAN address of the worker w1" in world.must("c1", "nodes"))
         world["w1"].start()
         world.wait_until_listed_host_answers()
-
-
-def test_a_controller_keeps_the_port_of_a_pod_that_is_gone(world):
-    for name in "c1", "c2":
-        world[name].start()
-    world.wait("c1 has a leader", lambda: world["c1"].status()["leader"])
-    world.set_settings(f"kubernetes: {{{SETTINGS}, allow_ports: [9100]}}")
-    world.wait("c1 has written its file again", lambda: world.stored("c1")["clusterPorts"] == ["9100"])
-    assert world.stored("c1")["podPorts"] == [POD_PORT]
 
 
 def test_the_drop_in_restores_the_agents_settings_until_the_worker_leaves(world):

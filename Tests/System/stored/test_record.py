@@ -12,7 +12,6 @@ from tunnelkit.commands import run
 from tunnelkit.network import LOOPBACK, make_certificate
 
 from clusters.office import INTERNAL, NAS, PUBLIC, allow, set_up
-from paths.test_pod_ports import host_network_pod, own_cgroups
 from support import GOLDEN, ROOT
 from support.processes import version_of
 
@@ -234,19 +233,10 @@ def record_cloud(site):
     world.set_up()
     world.wait_until_listed_host_answers()
     world.wait("w1 has stored its pods' range", lambda: world.stored("w1")["podCIDRs"] == [cloud.POD_RANGE])
-    # A worker inherits its LANs from a file that lacks the key.
-    world["w1"].stop()
-    earlier = world.stored("w1")
-    del earlier["inheritedLANs"]
-    world.node_file("w1").write_text(json.dumps(earlier))
-    world["w1"].start()
-    world.wait("w1 has stored its LAN", lambda: world.stored("w1").get("inheritedLANs") == [cloud.LAN])
-    world.wait_until_camera_is_admitted()
 
     world.put_node(cloud.STRAY_NODE, cloud.HOME_ADDRESS)
-    learned = {"neighbours": [cloud.INTERNAL["c2"]], "podPorts": [cloud.POD_PORT], "strayNodes": {cloud.HOME_ADDRESS: "w1"}}
-    with own_cgroups(), host_network_pod(world, "c1", cloud.POD_PORT):
-        world.wait(f"c1 has stored {learned}", lambda: learned.items() <= world.stored("c1").items())
+    learned = {"neighbours": [cloud.INTERNAL["c2"]], "strayNodes": {cloud.HOME_ADDRESS: "w1"}}
+    world.wait(f"c1 has stored {learned}", lambda: learned.items() <= world.stored("c1").items())
     site.children.stop_together(["w1", *cloud.INTERNAL])
     assert world.agent_drop_in.exists()
     world.installed_program.unlink()

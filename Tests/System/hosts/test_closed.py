@@ -1,0 +1,301 @@
+"""Closed unless known: the ports that nobody has heard of, the overlay's inside, ClusterIPs, boots and replies."""
+
+import json
+import socket
+import threading
+from contextlib import contextmanager
+
+import pytest
+from tunnelkit import commands, kubeapi
+from tunnelkit.commands import wait_for
+from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, assert_saved_ruleset_loads, connect, count_packets, run, serve
+from tunnelkit.namespaces import network_namespace
+from tunnelkit.topology import INTERNET
+
+from . import flannel
+from .stranger import PORT, vxlan_frame
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+C1, N1, W1_LAN, HOME = "203.0.113.11", "203.0.113.21", "192.168.1.11", "198.51.100.11"
+HOST_PORT, UDP_PORT = 5000, 8125
+SILENCE = 0.5
+
+
+def nft(world, name, script):
+    commands.run(*world.launcher(name), "nft", "-f", "-", input=script + "\n")
+
+
+def rent_a_controller(world):
+    world.host("c1", C1)
+    serve("c1", SSH_PORT)
+    world.site("home", HOME, w1=W1_LAN, laptop="192.168.1.20")
+    world.init("c1")
+    world.join("w1")
+    world.wait_until_connected("w1", "c1")
+
+
+def start_flannel(world, *names):
+    """Each Node gets the pod NAME-pod at 10.42.N.5, where N is its place among the names."""
+    members = []
+    for number, name in enumerate(names):
+        address = world.node(name)
+        device = run(name, f"ip -brief address show to {address}").split()[0].partition("@")[0]
+        members.append(flannel.Member(name, f"10.42.{number}", device, address, address))
+        world.pod(f"{name}-pod", f"10.42.{number}.5", name)
+        nft(world, name, """table ip flannel { chain out { type nat hook postrouting priority 100
+            ip saddr 10.42.0.0/16 ip daddr != 10.42.0.0/16 masquerade; }; }""")
+    for member in members:
+        flannel.start(member, [other for other in members if other is not member])
+    for number, name in enumerate(names):
+        path, pod = (f"{names[0]}-pod", f"10.42.{number}.5"), f"{name}-pod"
+        wait_for("the overlay works", lambda path=path, pod=pod: answers(*path) == pod)
+    return members
+
+
+def answers(place, address, port=TRANSFER_PORT, timeout=1):
+    return ask(place, address, port, timeout=timeout).split()[0]
+
+
+def add_host_port(world, name, pod):
+    nft(world, name, f"""table ip ports {{ chain in {{ type nat hook prerouting priority -100
+        fib daddr type local tcp dport {HOST_PORT} dnat to {pod}:{TRANSFER_PORT}; }}; }}""")
+
+
+@contextmanager
+def wildcard_udp_server(place):
+    """Unlike `serve`, it lets the kernel choose the source of its replies."""
+    def answer():
+        while caller := server.recvfrom(100)[1]:
+            server.sendto(place.encode(), caller)
+
+    with network_namespace(place):
+        server = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+    server.bind(("::", UDP_PORT))
+    threading.Thread(target=answer, daemon=True).start()
+    yield
+
+
+@pytest.mark.parametrize("node", ["c1", "n1"])
+def test_every_port_of_a_public_node_is_in_the_tunnel_but_those_of_its_programs(world, node):
+    rent_a_controller(world)
+    if node == "n1":
+        world.host("n1", N1)
+        serve("n1", SSH_PORT)
+        world.put_node("n1", N1)
+        world.join("n1", "--node-ip", N1)
+        world.wait_until_connected("w1", "n1")
+    start_flannel(world, node, "w1")
+    world.pod("container", "172.30.32.2", "w1", bridge="hassio")
+    add_host_port(world, node, "10.42.0.5")
+    address, in_the_tunnel = world.node(node), f"{node}-pod {world.node('w1')}"
+    for place in "w1", "w1-pod", "container":
+        wait_for(f"{place} is in the tunnel", lambda place=place: ask(place, address, HOST_PORT, timeout=1) == in_the_tunnel)
+    world.children.kill(node)
+    for place in "w1", "w1-pod":
+        assert ask(place, address, SSH_PORT) == f"{node} {HOME}"
+    assert_saved_ruleset_loads("w1")
+
+
+def test_a_pod_sends_nothing_in_the_clear_to_a_node_without_gotunnel_and_the_machine_keeps_its_way(world):
+    rent_a_controller(world)
+    start_flannel(world, "c1", "w1")
+    world.host("n1", N1)
+    serve("n1", HOST_PORT)
+    world.put_node("n1", N1)
+    wait_for("the filter refuses the pod", lambda: answers("w1-pod", N1, HOST_PORT) == "ConnectionRefusedError")
+    assert ask("w1", N1, HOST_PORT) == f"n1 {HOME}"
+
+
+def test_a_worker_in_another_vlan_keeps_the_controllers_programs_and_its_open_connection(world):
+    world.site("router", HOME, c1="192.168.1.11", w1="192.168.20.10")
+    run("router", f"nft add rule ip nat in ip daddr {HOME} tcp dport 17000 dnat to 192.168.1.11")
+    serve("c1", 2049)
+    world.start_kubernetes("c1")
+    world.machine("c1", "server").set_up(
+        "init", "--kubeconfig", world.directory / "admin.yaml", "--advertise", HOME, "--peer-address", "192.168.1.11",
+        "--listen", ":17000", "--yes")
+    with connect("w1", "192.168.1.11", 2049) as mount:
+        mount.recv(100)
+        world.join("w1")
+        mount.sendall(b"!")
+        assert mount.recv(1) == b"!"
+    wait_for("a new connection works", lambda: ask("w1", "192.168.1.11", 2049, timeout=1) == "c1 192.168.20.10")
+
+
+def test_a_worker_that_links_through_a_vpn_reaches_any_udp_port_of_its_end_after_the_vpn_has_gone(world):
+    rent_a_controller(world)
+    outside = count_packets(INTERNET, "prerouting", "udp dport 443")
+    ask("w1", C1, 443, socket.SOCK_DGRAM, SILENCE)
+    assert outside() == 0
+    run("w1", "ip tuntap add vpn0 mode tun", "ip link set vpn0 up", f"ip route add {C1} dev vpn0")
+    wait_for("w1 has noticed", lambda: json.loads((world["w1"].state / "node-network.json").read_text())["hasLinkedByVPN"])
+    run("w1", "ip link delete vpn0")
+    wait_for("the VPN's packets leave", lambda: ask("w1", C1, 443, socket.SOCK_DGRAM, SILENCE) and outside())
+
+
+@pytest.mark.parametrize("place", ["w1", "w1-pod"])
+def test_a_connection_that_began_in_the_clear_is_reset(world, place):
+    world.host("c1", C1)
+    world.site("home", HOME, w1=W1_LAN)
+    world.pod("w1-pod", "10.42.1.5", "w1")
+    nft(world, "w1", "table ip flannel { chain out { type nat hook postrouting priority 100; oif eth0 masquerade; }; }")
+    world.init("c1")
+    with connect(place, C1, TRANSFER_PORT) as early:
+        assert early.recv(100).decode() == f"c1 {HOME}"
+        world.join("w1")
+        leaked = count_packets(INTERNET, "prerouting", f"tcp dport {TRANSFER_PORT}")
+        early.sendall(b"password")
+        with pytest.raises(ConnectionResetError):
+            early.recv(100)
+    assert leaked() == 0
+
+
+def test_the_overlay_leads_a_worker_to_pods_and_admitted_ports_only(world):
+    rent_a_controller(world)
+    world.host("w2", "192.0.2.7")
+    serve("w2", SSH_PORT)
+    world.join("w2")
+    world.cable("eth1", c1="10.0.0.11", nas="10.0.0.50")
+    serve("nas", TRANSFER_PORT)
+    start_flannel(world, "c1", "w1", "w2")
+    # wg-quick's rule, which replaces a packet's mark.
+    nft(world, "c1", """table ip wg { chain in { type filter hook prerouting priority -150
+        meta l4proto udp meta mark set ct mark; }; }""")
+    run("w1", "ip route add 10.0.0.50 via 10.42.0.0 dev flannel.1 onlink")
+    for node, name in ("10.42.0.1", "c1"), ("10.42.2.1", "w2"):
+        assert answers("w1-pod", node) == name
+        for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+            assert ask("w1-pod", node, SSH_PORT, kind) == "ConnectionRefusedError"
+    assert answers("w1-pod", "10.0.0.50") == "ConnectionRefusedError"
+    assert answers("c1-pod", "10.42.2.1", SSH_PORT) == "w2"
+    # By way of c1, whose own packets w2 trusts.
+    run("w1", "ip route add 10.42.2.1 via 10.42.0.0 dev flannel.1 onlink")
+    assert answers("w1-pod", "10.42.2.1", SSH_PORT) != "w2"
+
+
+def test_a_forged_inner_source_earns_no_replies(world):
+    """The first packet claims to be the victim's, so that the second looks like its reply."""
+    rent_a_controller(world)
+    world.cable("eth1", c1="10.0.0.11", nas="10.0.0.50")
+    run("c1", "sysctl -w net.ipv4.conf.all.rp_filter=2")
+    c1, _ = start_flannel(world, "c1", "w1")
+    world.host("stranger", "192.0.2.66")
+    opened = count_packets("c1-pod", "prerouting", f"udp dport {PORT}")
+    for sender, victim, place in ("w1", "10.0.0.50", "nas"), ("stranger", "10.42.1.5", "w1-pod"):
+        reached, before = count_packets(place, "prerouting", f"udp dport {PORT}"), opened()
+        unwrapped = count_packets("c1", "prerouting", f"iifname {flannel.DEVICE} ip daddr {victim}")
+        with connect(sender, C1, flannel.PORT, socket.SOCK_DGRAM) as outer:
+            outer.send(vxlan_frame(c1.mac, "10.42.0.5", source=victim))
+            wait_for("the first packet has arrived", lambda before=before: opened() > before)
+            outer.send(vxlan_frame(c1.mac, victim, source="10.42.0.5"))
+            wait_for("the second is unwrapped", unwrapped)
+        assert answers("c1-pod", "10.42.1.5") == "w1-pod"
+        assert reached() == 0
+
+
+def test_a_stranger_at_a_controllers_overlay_port_reaches_no_worker(world):
+    rent_a_controller(world)
+    run("c1", "sysctl -w net.ipv4.conf.all.rp_filter=2")
+    c1, _ = start_flannel(world, "c1", "w1")
+    world.host("stranger", "192.0.2.66")
+    run("stranger", f"ip link add vx up type vxlan id 1 remote {C1} dstport {flannel.PORT}",
+        f"ip neighbour add 10.42.0.0 lladdr {c1.mac} dev vx",
+        *(f"ip route add {to} via 10.42.0.0 dev vx onlink src 192.0.2.66" for to in ("10.42.0.0/16", "198.19.0.0/16")))
+    arrived = count_packets("w1", "prerouting", f"tcp dport {TRANSFER_PORT}")
+    # A Node that sends from an unknown address is not cut off.
+    at_the_controller = count_packets("c1-pod", "prerouting", f"tcp dport {TRANSFER_PORT}")
+    wait_for("the controller's own pod is reached", lambda: answers("stranger", "10.42.0.5") and at_the_controller())
+    for target in world.node("w1"), "10.42.1.5":
+        assert answers("stranger", target, timeout=SILENCE) == "TimeoutError"
+    assert arrived() == 0
+
+
+def test_a_neighbour_reaches_published_services_and_no_cluster_ip(world):
+    rent_a_controller(world)
+    start_flannel(world, "c1", "w1")
+    world.put(kubeapi.SERVICES, {"metadata": {"name": "db", "namespace": "default"},
+                                 "spec": {"clusterIPs": ["10.96.0.25"], "ports": [{"port": TRANSFER_PORT}]}})
+    nft(world, "w1", """table ip proxy {
+        chain in { type nat hook prerouting priority -100; ip daddr { 10.96.0.25, 192.168.1.240 } dnat to 10.42.0.5; }
+        chain out { type nat hook postrouting priority 100; ct status dnat masquerade; }; }""")
+    run("laptop", *(f"ip route add {to} via {W1_LAN}" for to in ("10.96.0.0/12", "192.168.1.240", C1)))
+    assert answers("w1-pod", "10.96.0.25") == "c1-pod"
+    assert answers("laptop", "192.168.1.240") == "c1-pod", "a load balancer's address"
+    wait_for("the ClusterIP is closed", lambda: answers("laptop", "10.96.0.25", timeout=SILENCE) == "TimeoutError")
+    with pytest.raises(TimeoutError):
+        connect("laptop", "10.96.0.1", 443, timeout=SILENCE)
+    connect("w1-pod", "10.96.0.1", 443).close()
+
+
+def test_a_pod_sends_nothing_to_its_provider_while_kube_proxy_has_no_rule(world):
+    rent_a_controller(world)
+    start_flannel(world, "c1", "w1")
+    world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
+    world.put(kubeapi.SERVICES, {"metadata": {"name": "dns", "namespace": "default"},
+                                 "spec": {"clusterIPs": ["10.96.0.10"], "ports": [{"port": TRANSFER_PORT}]}})
+    left = count_packets("home", "prerouting", "ip daddr 10.96.0.10")
+
+    def leaves(place):
+        before = left()
+        ask(place, "10.96.0.10", TRANSFER_PORT, socket.SOCK_DGRAM, SILENCE)
+        return left() > before
+
+    wait_for("w1 knows the range", lambda: not leaves("w1-pod"))
+    assert leaves("w1"), "the machine may have used that address before it joined"
+    world.children.kill("w1")
+    run("w1", "nft flush ruleset")
+    assert not leaves("w1-pod")
+
+
+@pytest.mark.parametrize("name", ["c1", "w1"])
+def test_a_daemon_that_refuses_its_file_after_a_boot_still_closes_the_ways(world, name):
+    rent_a_controller(world)
+    machine, target = world[name], world.node("w1" if name == "c1" else "c1")
+    wait_for("the state is stored", lambda: C1 in json.loads((machine.state / "node-network.json").read_text())["hosts"])
+    machine.stop()
+    run(name, "ip link delete gotunnel0", "nft flush ruleset")
+    valid = machine.configuration.read_text()
+    machine.configuration.write_text(valid + "  log_levle: debug\n")
+    daemon = machine.programs / f"gotunnel-{machine.role}"
+    assert commands.attempt(*machine.launcher, daemon, "--config", machine.configuration).returncode == 78
+    leaked = count_packets(INTERNET, "prerouting", f"udp dport {TRANSFER_PORT}")
+    for _ in "with nftables", "after a flush":
+        assert ask(name, target, TRANSFER_PORT, socket.SOCK_DGRAM, SILENCE).endswith("Error")
+        run(name, "nft flush ruleset")
+    assert leaked() == 0
+    machine.configuration.write_text(valid)
+    machine.start()
+    world.wait_until_connected("w1", "c1")
+    assert "unreachable" not in run(name, "ip route")
+
+
+def test_a_udp_server_on_a_worker_answers_from_the_address_that_was_called(world):
+    world.host("c1", C1)
+    world.host("w1", "192.0.2.7")
+    world.cable("eth1", w1="192.168.7.1", laptop="192.168.7.2")
+    world.pod("w1-pod", "10.42.1.5", "w1")
+    world.init("c1")
+    world.join("w1")
+    world.wait_until_connected("w1", "c1")
+    node = world.node("w1")
+    run("laptop", f"ip route add {node} via 192.168.7.1")
+    with wildcard_udp_server("w1"):
+        for place, address in ("laptop", node), ("w1-pod", node), ("c1", node), ("c1", "192.0.2.7"), ("laptop", "192.168.7.1"):
+            assert ask(place, address, UDP_PORT, socket.SOCK_DGRAM) == "w1", (place, address)
+
+
+def test_udp_replies_reach_a_controller_whose_server_is_stopped(world):
+    controllers = "c1", "c2", "c3"
+    for number, name in enumerate(controllers):
+        world.host(name, f"203.0.113.1{number + 1}")
+    world.site("home", HOME, w1=W1_LAN)
+    world.init(*controllers)
+    world.join("w1")
+    world.wait_for_links("w1", 3)
+    for name in controllers:
+        wait_for(f"{name} has its fallback route", lambda name=name: "metric 17001" in run(name, "ip route"))
+        world[name].stop()
+        wait_for("TCP passes", lambda name=name: world.reaches(name, "w1"))
+        assert {ask(name, world.node("w1"), TRANSFER_PORT, socket.SOCK_DGRAM).split()[0] for _ in range(20)} == {"w1"}
+        world[name].start()
+        world.wait_for_links("w1", 3)
