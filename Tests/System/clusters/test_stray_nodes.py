@@ -52,7 +52,9 @@ def test_the_controller_names_the_worker_and_sends_no_overlay_in_the_clear(world
     assert overlay_leaves(HOME)
     world.put_node("raspberrypi", HOME)
     wait_for("its overlay is dropped", lambda: not overlay_leaves(HOME))
-    wait_for("the drops are reported", lambda: any(row.get("via") == "guard" for row in world["c1"].routes()))
+    # Drops in the first moment of a new table are not reported.
+    wait_for("the drops are reported",
+             lambda: not overlay_leaves(HOME) and any(row.get("via") == "guard" for row in world["c1"].routes()))
     assert says(world, "raspberrypi has the LAN address of the worker w1")
     assert not says(world, "--node-ip")
     assert not says(world, "ip route add")

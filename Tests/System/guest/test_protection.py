@@ -62,7 +62,7 @@ def test_nothing_leaves_unencrypted_from_the_first_moment_of_a_boot(world, power
         # Debian's file for that service begins with "flush ruleset".
         guest.run("systemctl enable nftables")
         install_sender(guest)
-    with Wiretap(INTERNET) as tap:
+    with Wiretap(str(world.namespace(INTERNET))) as tap:
         assert len(labels(tap)) == sum(map(len, SECRETS.values()))
     serve_kubernetes(c1, c1.address, [distribution.controller_node("c1", c1.address)], directory, world.children)
     c1.run(f"cd {FILES}; dpkg --install gotunnel-common_*.deb gotunnel-server_*.deb")
@@ -71,7 +71,7 @@ def test_nothing_leaves_unencrypted_from_the_first_moment_of_a_boot(world, power
     w1.run(f"gotunnelctl join {json.loads(c1.run('gotunnelctl invite w1 --json'))['invitation']} --yes")
     w1.wait_until("w1 knows the programs of c1", f"ip route get {c1.address} ipproto udp dport 5000 | grep -q gotunnel0")
 
-    with Wiretap(INTERNET) as tap:
+    with Wiretap(str(world.namespace(INTERNET))) as tap:
         for name, guest in guests.items():
             guest.run(f"systemctl mask {DAEMONS[name]}")
             guest.reboot()
