@@ -151,8 +151,10 @@ import TunnelWire
         worker.learned.callers = [ip("10.0.0.11"), ip("fd00::11")]
         worker.learned.podCIDRs = [cidr("10.244.1.0/24"), cidr("fd00:244:1::/64")]
         worker.learned.hasLinkedByVPN = true
+        worker.learned.ways = .init(reached: [ip("10.0.0.11"), ip("fd00::11")], ambiguous: [ip("192.168.1.11")])
         worker.learned.neighbours = [ip("10.0.0.11")]
         worker.assignment.programs = [ip("10.0.0.11"): ProgramPorts(tcp: [22...22], udp: [1...65_535])]
+        worker.assignment.programsBehindRouters = [ip("203.0.113.11"): ProgramPorts(tcp: [443...443])]
         worker.assignment.serviceRanges = [cidr("10.96.0.0/24"), cidr("fd00:96::/120")]
         var controller = NodeAssignmentFile.Contents(assignment: Machine.controller().assignment)
         controller.assignment.kind = .controller(.init(aliases: [ip("203.0.113.11")], peerAliases: [ip("203.0.113.12")]))

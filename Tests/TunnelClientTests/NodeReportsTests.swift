@@ -50,6 +50,15 @@ import TunnelWire
         #expect(NodeReports.merge([rolledBack], into: told)?.programs == [:])
     }
 
+    @Test func anAddressThatARouterHoldsHasTheProgramsOfItsController() {
+        let web = ProgramPorts(tcp: [443...443])
+        let alias: NodeAddress = 0xCB00_710B
+        let own = [Self.node, alias]
+        let info = NodeNetworkInfo(address: Self.first, nonWorkers: own, own: own, details: .init(programs: [Self.node: web]))
+        let assignment = NodeReports.merge([info], into: nil)
+        #expect(assignment?.programs == [Self.node.ip: web] && assignment?.programsBehindRouters == [alias.ip: web])
+    }
+
     @Test func aControllersPortsStayUntilItsOwnServerSaysOtherwise() {
         func info(own: NodeAddress, ports: [ClosedRange<UInt16>]) -> NodeNetworkInfo {
             NodeNetworkInfo(

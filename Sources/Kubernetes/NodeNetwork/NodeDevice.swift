@@ -247,7 +247,7 @@ package final class NodeDevice: Sendable {
             outcome = .failure(failure)
         }
         self.state.withLock { if $0.phase != .released { $0.outcome = outcome } }
-        if case .success(let applied) = outcome { self.learn(from: applied.plan, before) }
+        if case .success(let applied) = outcome { self.learn(from: applied, before) }
         let after: State = self.state.withLock { $0 }
         let isNews: Bool =
             after.problem != before.problem || after.applied?.plan.assignment.address != before.applied?.plan.assignment.address
@@ -260,7 +260,13 @@ package final class NodeDevice: Sendable {
     }
 
     /// - Parameter before: the state from which the plan was made.
-    private func learn(from plan: NodePlan, _ before: State) {
+    private func learn(from applied: NodeReconciler.Applied, _ before: State) {
+        let plan: NodePlan = applied.plan
+        if var ways = applied.state.ipv4.list.ways.observed {
+            ways.reached += applied.ipv6?.list.ways.observed?.reached ?? []
+            ways.ambiguous += applied.ipv6?.list.ways.observed?.ambiguous ?? []
+            self.update(\.learned.ways, to: ways)
+        }
         self.state.withLock { $0.newLinks.subtract(before.newLinks) }
         if let route = plan.defaultRoute(provenBy: before.newLinks) { self.update(\.learned.provenDefaultRoute, to: route) }
         if plan.facts.linksByVPN { self.update(\.learned.hasLinkedByVPN, to: true) }

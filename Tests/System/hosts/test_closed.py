@@ -6,7 +6,7 @@ import threading
 from contextlib import contextmanager
 
 import pytest
-from tunnelkit import commands, kubeapi
+from tunnelkit import commands, distribution, kubeapi
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, assert_saved_ruleset_loads, connect, count_packets, run, serve
 from tunnelkit.namespaces import network_namespace
@@ -54,6 +54,11 @@ def start_flannel(world, *names):
 
 def answers(place, address, port=TRANSFER_PORT, timeout=1):
     return ask(place, address, port, timeout=timeout).split()[0]
+
+
+def put_service(world, name, cluster_ip):
+    world.put(kubeapi.SERVICES, {"metadata": {"name": name, "namespace": "default"},
+                                 "spec": {"clusterIPs": [cluster_ip], "ports": [{"port": TRANSFER_PORT}]}})
 
 
 def add_host_port(world, name, pod):
@@ -104,6 +109,33 @@ def test_a_pod_sends_nothing_in_the_clear_to_a_node_without_gotunnel_and_the_mac
     world.put_node("n1", N1)
     wait_for("the filter refuses the pod", lambda: answers("w1-pod", N1, HOST_PORT) == "ConnectionRefusedError")
     assert ask("w1", N1, HOST_PORT) == f"n1 {HOME}"
+
+
+@pytest.mark.parametrize("holder", ["router", "c1"])
+def test_a_worker_and_its_pods_keep_a_controllers_program_at_its_external_ip(world, holder):
+    internal = "10.0.0.11"
+    if holder == "router":
+        world.site("router", C1, c1=internal)
+        run("router", f"nft add rule ip nat in ip daddr {C1} dnat to {internal}")
+    else:
+        world.host("c1", C1)
+        run("c1", f"ip address add {internal}/32 dev eth0")
+        world.addresses["c1"] = internal
+    world.site("home", HOME, w1=W1_LAN)
+    world.start_kubernetes("c1")
+    node = distribution.controller_node("c1", internal)
+    node["status"]["addresses"].append({"type": "ExternalIP", "address": C1})
+    world.put(kubeapi.NODES, node)
+    world.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [C1], 6443))
+    with network_namespace("c1"), socket.create_server((C1 if holder == "c1" else "", 443)):
+        world.machine("c1", "server").set_up(
+            "init", "--kubeconfig", world.directory / "admin.yaml", "--advertise", C1, "--peer-address", internal, "--yes")
+        world.join("w1")
+        start_flannel(world, "c1", "w1")
+        wait_for("its other ports are in the tunnel", lambda: answers("w1-pod", C1) == "c1")
+        assert ask("w1-pod", C1, TRANSFER_PORT) == f"c1 {world.node('w1')}"
+        for place in "w1", "w1-pod":
+            connect(place, C1, 443).close()
 
 
 def test_a_worker_in_another_vlan_keeps_the_controllers_programs_and_its_open_connection(world):
@@ -213,8 +245,7 @@ def test_a_stranger_at_a_controllers_overlay_port_reaches_no_worker(world):
 def test_a_neighbour_reaches_published_services_and_no_cluster_ip(world):
     rent_a_controller(world)
     start_flannel(world, "c1", "w1")
-    world.put(kubeapi.SERVICES, {"metadata": {"name": "db", "namespace": "default"},
-                                 "spec": {"clusterIPs": ["10.96.0.25"], "ports": [{"port": TRANSFER_PORT}]}})
+    put_service(world, "db", "10.96.0.25")
     nft(world, "w1", """table ip proxy {
         chain in { type nat hook prerouting priority -100; ip daddr { 10.96.0.25, 192.168.1.240 } dnat to 10.42.0.5; }
         chain out { type nat hook postrouting priority 100; ct status dnat masquerade; }; }""")
@@ -231,8 +262,7 @@ def test_a_pod_sends_nothing_to_its_provider_while_kube_proxy_has_no_rule(world)
     rent_a_controller(world)
     start_flannel(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
-    world.put(kubeapi.SERVICES, {"metadata": {"name": "dns", "namespace": "default"},
-                                 "spec": {"clusterIPs": ["10.96.0.10"], "ports": [{"port": TRANSFER_PORT}]}})
+    put_service(world, "dns", "10.96.0.10")
     left = count_packets("home", "prerouting", "ip daddr 10.96.0.10")
 
     def leaves(place):
@@ -245,6 +275,64 @@ def test_a_pod_sends_nothing_to_its_provider_while_kube_proxy_has_no_rule(world)
     world.children.kill("w1")
     run("w1", "nft flush ruleset")
     assert not leaves("w1-pod")
+
+
+def test_a_service_without_endpoints_refuses_a_pod_at_once(world):
+    rent_a_controller(world)
+    start_flannel(world, "c1", "w1")
+    world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
+    put_service(world, "db", "10.96.0.25")
+    wait_for("w1 knows the range", lambda: "unserved" in run("w1", "nft list ruleset"))
+    nft(world, "w1", "table ip proxy { chain forward { type filter hook forward priority 0; ip daddr 10.96.0.25 reject; }; }")
+    assert answers("w1-pod", "10.96.0.25") == "ConnectionRefusedError"
+
+
+def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
+    rent_a_controller(world)
+    start_flannel(world, "c1", "w1")
+    world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
+    world.cable("eth1", w1="10.100.0.11", nas="10.100.0.50")
+    world.host("printer", "10.100.77.5", "home")
+    add_host_port(world, "w1", "10.42.1.5")
+    serve("w1", SSH_PORT)
+    put_service(world, "one", "10.100.3.7")
+    put_service(world, "two", "10.100.200.9")
+    wait_for("w1 knows the range", lambda: "10.100.255.255" in run("w1", "nft list ruleset"))
+    assert answers("nas", "10.100.0.11", SSH_PORT) == "w1"
+    assert answers("nas", "10.100.0.11", HOST_PORT) == "w1-pod"
+    assert answers("printer", W1_LAN, HOST_PORT) == "w1-pod"
+    assert answers("w1-pod", "10.100.77.5") == "printer"
+    world.children.kill("w1")
+    run("w1", "ip address add 10.100.9.9/32 dev eth1")
+    run("nas", "ip route add 10.100.9.9 via 10.100.0.11")
+    assert answers("nas", "10.100.9.9", SSH_PORT) == "w1", "an address that the rules do not know"
+
+
+def test_netbirds_marks_are_not_taken_for_the_overlays(world):
+    rent_a_controller(world)
+    serve("w1", SSH_PORT)
+    nft(world, "w1", "table ip netbird { chain in { type filter hook prerouting priority -150; meta mark set 0x1bd20; }; }")
+    assert answers("laptop", W1_LAN, SSH_PORT) == "w1"
+
+
+def test_a_worker_that_boots_without_its_client_keeps_the_programs_of_a_controller_in_its_lan(world):
+    world.site("router", HOME, c1="192.168.1.11", w1="192.168.1.10")
+    serve("c1", SSH_PORT)
+    world.init("c1")
+    world.join("w1")
+    w1 = world["w1"]
+
+    def has_stored_its_way():
+        stored = json.loads((w1.state / "node-network.json").read_text())
+        return stored["reachedNodes"] and stored["hostPrograms"]
+
+    wait_for("w1 has stored its way", has_stored_its_way)
+    w1.stop()
+    run("w1", "ip link delete gotunnel0", "nft flush ruleset", "ip address flush dev eth0")
+    commands.run(*w1.launcher, w1.programs / "gotunnel-client", "--protect", "--config", w1.configuration)
+    run("w1", "ip address add 192.168.1.10/24 dev eth0")
+    assert ask("w1", "192.168.1.11", SSH_PORT) == "c1 192.168.1.10"
+    assert answers("w1", "192.168.1.11", timeout=SILENCE) != "c1"
 
 
 @pytest.mark.parametrize("name", ["c1", "w1"])

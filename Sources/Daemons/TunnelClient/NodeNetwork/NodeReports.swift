@@ -48,7 +48,10 @@ enum NodeReports {
         }
         let services: [CIDR] = Set(details.flatMap(\.serviceRanges).compactMap { CIDR($0) }).sorted(by: CIDR.precedes)
         assignment.serviceRanges = services.isEmpty ? current?.serviceRanges ?? [] : services
-        if case .worker = kind { assignment.programs = Self.programs(of: nonWorkers, agreeing, earlier: current) }
+        if case .worker = kind {
+            assignment.programs = Self.programs(of: nonWorkers, agreeing, earlier: current)
+            assignment.programsBehindRouters = Self.programsBehindRouters(of: nonWorkers, agreeing, earlier: current)
+        }
         let knowsPods = agreeing.contains { $0.isComplete && $0.details != nil }
         let wasDualStack: Bool = current?.isDualStack ?? false
         assignment.isDualStack = details.contains(where: \.isDualStack) || (!knowsPods && wasDualStack)
@@ -58,6 +61,20 @@ enum NodeReports {
             assignment.ipv6InternalIPs[node.ip] = address.ip
         }
         return assignment
+    }
+
+    /// A server tells its programs only for the addresses that its machine holds.
+    private static func programsBehindRouters(
+        of nonWorkers: [IPAddress], _ infos: [NodeNetworkInfo], earlier: NodeAssignment?
+    ) -> [IPAddress: ProgramPorts] {
+        var programs: [IPAddress: ProgramPorts] = earlier?.programsBehindRouters ?? [:]
+        for info in infos {
+            let told: [NodeAddress: ProgramPorts] = info.details?.programs ?? [:]
+            let ports: ProgramPorts? = info.own.compactMap { told[$0] }.first
+            for node in info.own { programs[node.ip] = told[node] == nil ? ports : nil }
+        }
+        let known = Set(nonWorkers)
+        return programs.filter { known.contains($0.key) }
     }
 
     /// A Node's last word holds while its daemon is down, which is when its sshd is needed most.

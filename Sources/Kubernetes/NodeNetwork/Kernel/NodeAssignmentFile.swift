@@ -40,9 +40,12 @@ package struct NodeAssignmentFile: Sendable {
         var inheritedLANs: [String]? = []
         var neighbours: [String]?
         var hasLinkedByVPN: Bool?
+        var reachedNodes: [String]?
+        var ambiguousNodes: [String]?
         var serviceRanges: [String]?
         var programs: StoredPrograms?
         var hostPrograms: [String: StoredPrograms]?
+        var programsBehindRouters: [String: StoredPrograms]?
     }
 
     private struct StoredPrograms: Codable, Sendable {
@@ -117,9 +120,8 @@ package struct NodeAssignmentFile: Sendable {
             IPAddress($0)
         }
         assignment.serviceRanges = document.serviceRanges?.compactMap { CIDR($0) } ?? []
-        for (node, stored) in document.hostPrograms ?? [:] {
-            if let node = IPAddress(node) { assignment.programs[node] = stored.ports }
-        }
+        assignment.programs = Self.programs(document.hostPrograms)
+        assignment.programsBehindRouters = Self.programs(document.programsBehindRouters)
         return Contents(assignment: assignment, learned: Self.learned(in: document))
     }
 
@@ -155,6 +157,8 @@ package struct NodeAssignmentFile: Sendable {
         learned.callers = Set(document.callers?.compactMap { IPAddress($0) } ?? [])
         learned.neighbours = Self.addresses(document.neighbours)
         learned.hasLinkedByVPN = document.hasLinkedByVPN ?? false
+        learned.ways.reached = document.reachedNodes?.compactMap { IPAddress($0) } ?? []
+        learned.ways.ambiguous = document.ambiguousNodes?.compactMap { IPAddress($0) } ?? []
         learned.programs = document.programs?.ports
         return learned
     }
@@ -207,9 +211,22 @@ package struct NodeAssignmentFile: Sendable {
         document.closedOverlays = assignment.closedOverlays.map(\.description)
         document.serviceRanges = assignment.serviceRanges.map(\.description)
         document.hasLinkedByVPN = learned.hasLinkedByVPN
+        document.reachedNodes = learned.ways.reached.map(\.description)
+        document.ambiguousNodes = learned.ways.ambiguous.map(\.description)
         document.programs = learned.programs.map(StoredPrograms.init)
-        document.hostPrograms = Dictionary(uniqueKeysWithValues: assignment.programs.map { ("\($0)", StoredPrograms($1)) })
+        document.hostPrograms = Self.stored(assignment.programs)
+        document.programsBehindRouters = Self.stored(assignment.programsBehindRouters)
         try self.file.save(document, isIndented: false)
+    }
+
+    private static func stored(_ programs: [IPAddress: ProgramPorts]) -> [String: StoredPrograms] {
+        Dictionary(uniqueKeysWithValues: programs.map { ("\($0)", StoredPrograms($1)) })
+    }
+
+    private static func programs(_ stored: [String: StoredPrograms]?) -> [IPAddress: ProgramPorts] {
+        (stored ?? [:]).reduce(into: [:]) { programs, entry in
+            if let node = IPAddress(entry.key) { programs[node] = entry.value.ports }
+        }
     }
 
     func remove() { unlink(self.path) }

@@ -136,8 +136,9 @@ struct NodeReconciler: Sendable {
         let open: [BoundSocket] = connections.filter { silent.contains($0.local.port) }.map {
             BoundSocket(.tcp, $0.local.address, port: $0.local.port, cgroup: $0.cgroup)
         }
-        programs.update(
-            PodPorts.reachable(sockets + open, at: addresses), pods: pods, listsUDP: datagramSockets != nil, now: .now)
+        let reachable: [BoundSocket] = PodPorts.reachable(
+            sockets + open, at: addresses.union(assignment.controller?.aliases ?? []))
+        programs.update(reachable, pods: pods, listsUDP: datagramSockets != nil, now: .now)
         self.programs = programs
         input.learned.programs = programs.ports
     }

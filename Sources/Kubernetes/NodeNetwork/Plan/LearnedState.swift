@@ -18,6 +18,8 @@ package struct LearnedState: Sendable, Equatable {
     var provenDefaultRoute: DefaultRouteEntry?
     /// Whether a link's route has ever led into a VPN. That route is gone just when the VPN has to connect again.
     var hasLinkedByVPN: Bool = false
+    /// From when the worker was last online, in both families. Its protection at boot has no routes to look at.
+    var ways = NodeWays.Observations()
     /// The last `NodeInput.Links.callers` of a dialled worker.
     package internal(set) var callers: Set<IPAddress> = []
 

@@ -62,6 +62,8 @@ package struct NodeAssignment: Sendable, Equatable {
     package var serviceRanges: [CIDR] = []
     /// On a worker: what those of `nonWorkers` that run a daemon have said of their own programs.
     package var programs: [IPAddress: ProgramPorts] = [:]
+    /// The same for a controller's addresses that a router holds, which may forward further ports to other machines.
+    package var programsBehindRouters: [IPAddress: ProgramPorts] = [:]
     /// Whether the pods have IPv6 addresses too.
     package var isDualStack: Bool = false
     /// The IPv6 InternalIPs of `nonWorkers`, by their IPv4 addresses.

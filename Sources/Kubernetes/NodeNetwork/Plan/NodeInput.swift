@@ -96,9 +96,9 @@ package struct NodeInput: Sendable, Equatable {
     var deviceMark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
     var linkMark: UInt32 { LinkMark.value(self.intercept) }
     /// The bits that an overlay's packet gets for its sender, and that the packet inside keeps. Other programs use the lowest bits
-    /// for providers, and those from 0x80 on for CNIs.
-    var workerMark: UInt32 { self.intercept.mark &+ 0x20 }
-    var strangerMark: UInt32 { self.intercept.mark &+ 0x40 }
+    /// for providers, and those from 0x80 on for CNIs. Both have 0x40, because NetBird's marks have the other bits.
+    var workerMark: UInt32 { self.intercept.mark &+ 0x60 }
+    var strangerMark: UInt32 { self.intercept.mark &+ 0x50 }
     /// kube-proxy accepts and masquerades a packet by this bit of its mark, so that bit is left alone.
     static let kubeProxyMark: UInt32 = 0x4000
 }

@@ -125,6 +125,21 @@ package struct NodePlan: Sendable {
 
     // MARK: ClusterIPs
 
+    /// kubeadm's 10.96.0.0/12 overlaps many a LAN. Interfaces such as kube-ipvs0 have real ClusterIPs.
+    private var subnets: [CIDR] {
+        let own: Set<MachineNetworks.Address> = self.facts.addresses.filter {
+            !KnownInterface.leadsToPods(self.facts.interfaceNames[$0.interface] ?? "")
+        }
+        return own.map(\.subnet)
+    }
+
+    /// Without this machine's subnets and the Nodes.
+    var serviceRanges: [CIDR] {
+        let machines = RangeSet(self.subnets + (self.ownAddresses + self.machines).map { CIDR($0) })
+        return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
+            .flatMap { $0.subtracting(machines.intersection($0)) }
+    }
+
     /// Where this worker's pods have their addresses, as far as it knows. Cilium's never send a ClusterIP to the kernel.
     var podsBehindKubeProxy: [CIDR] {
         guard self.input.isWorker, !self.facts.hasCilium else { return [] }
@@ -136,10 +151,10 @@ package struct NodePlan: Sendable {
     /// default route. These are the ranges for which they are routed into the device instead, and dropped.
     var defaultRoutedServices: [CIDR] {
         guard !self.podsBehindKubeProxy.isEmpty else { return [] }
-        let others: [CIDR] = self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range)
-        let taken = RangeSet(others + self.machines.map { CIDR($0) })
-        return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
-            .flatMap { $0.subtracting(taken.intersection($0)) }
+        // A range that has one of the machine's subnets probably has others of its site, behind the default route.
+        let ofSite: [CIDR] = self.input.assignment.serviceRanges.filter(RangeSet(self.subnets).overlaps)
+        let taken = RangeSet(self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range) + ofSite)
+        return self.serviceRanges.flatMap { $0.subtracting(taken.intersection($0)) }
     }
 
     // MARK: Without a route

@@ -15,6 +15,8 @@ struct NodeWays: Sendable {
     /// Those of `partial` that have not told their programs, such as a Node without gotunnel. Pods send every port into the tunnel
     /// even so, because they have nothing to keep from before the worker joined.
     private(set) var unreported: [IPAddress] = []
+    /// What the pods keep outside at those of `unreported` that a router forwards to a controller.
+    private(set) var programsBehindRouters: [IPAddress: [Traffic]] = [:]
     /// What stays outside, for those of `whole` to which the worker has its own way.
     private(set) var programs: [IPAddress: [Traffic]] = [:]
     /// The same for the controllers that have yet to answer over the default route.
@@ -23,6 +25,16 @@ struct NodeWays: Sendable {
     /// The UDP ports that the machine's own programs keep besides, if its links depend on a VPN. That may end at a Node, at a port
     /// that is only forwarded or has changed, and without a link the worker could never learn it.
     private(set) var vpnPorts: [IPAddress: [Traffic]] = [:]
+
+    /// What the worker's routes and links have shown; nil if it has yet to see them, as early at boot.
+    private(set) var observed: Observations?
+
+    struct Observations: Sendable, Equatable {
+        /// The private Nodes to which the worker has its own way.
+        var reached: [IPAddress] = []
+        /// A machine in the worker's subnet may have these addresses too.
+        var ambiguous: [IPAddress] = []
+    }
 
     /// The kernel tries the routing rules for these Nodes' programs one by one.
     private static let reportLimit: Int = 16
@@ -37,15 +49,25 @@ struct NodeWays: Sendable {
         let privateNodes = Set((cluster.nonWorkers + cluster.ipv6InternalIPs.values).filter(\.isPrivateOrUniqueLocal))
         let linkEnds: Set<IPAddress> = plan.input.links.callers.union(plan.input.links.addresses)
         let reachesPrivateNodes: Bool = !privateNodes.isDisjoint(with: linkEnds.union(plan.input.learned.neighbours))
+        let knowsItsWays: Bool = plan.facts.connectivity != .neverOnline && !linkEnds.isEmpty
+        let earlier: Observations = knowsItsWays ? Observations() : plan.input.learned.ways
+        if knowsItsWays { self.observed = Observations() }
         let controllers = Set(plan.assignment.controllers)
         let nodes: [IPAddress] = plan.otherNodes.filter { !plan.localAddresses.contains($0) }
         for node in nodes.filter(controllers.contains) + nodes.filter({ !controllers.contains($0) }) {
             let isByDefaultRoute: Bool = !routed.contains(node) && !nullRouted.contains(node)
             let hasOwnWay: Bool =
-                routed.contains(node) || isByDefaultRoute && (reachesPrivateNodes || !privateNodes.contains(node))
+                routed.contains(node) || earlier.reached.contains(node)
+                || isByDefaultRoute && (reachesPrivateNodes || !privateNodes.contains(node))
             // Two homes may both have a 192.168.1.11. A link to that address shows that it is the Node.
-            let mayBeNeighbour: Bool = plan.facts.networks.interface(onLinkWith: node) != nil && !linkEnds.contains(node)
-            let programs: [Traffic]? = plan.programs(of: node)
+            let isOnLink: Bool = plan.facts.networks.interface(onLinkWith: node) != nil || earlier.ambiguous.contains(node)
+            let mayBeNeighbour: Bool = isOnLink && !linkEnds.contains(node)
+            if mayBeNeighbour {
+                self.observed?.ambiguous.append(node)
+            } else if hasOwnWay, privateNodes.contains(node) {
+                self.observed?.reached.append(node)
+            }
+            let programs: [Traffic]? = plan.assignment.programs[node].map { plan.unadmitted($0, at: node) }
             if mayBeNeighbour {
                 self.partial.append(node)
             } else if !hasOwnWay {
@@ -59,6 +81,9 @@ struct NodeWays: Sendable {
             } else {
                 self.partial.append(node)
                 self.unreported.append(node)
+                self.programsBehindRouters[node] = plan.assignment.programsBehindRouters[node].map {
+                    plan.unadmitted($0, at: node)
+                }
             }
         }
     }
@@ -74,9 +99,8 @@ struct NodeWays: Sendable {
 }
 
 extension NodePlan {
-    /// The ports of that Node's own programs that its filter does not admit; nil if it has not told them.
-    fileprivate func programs(of node: IPAddress) -> [Traffic]? {
-        guard let ports = self.assignment.programs[node] else { return nil }
+    /// The ports of that Node's own programs that its filter does not admit.
+    fileprivate func unadmitted(_ ports: ProgramPorts, at node: IPAddress) -> [Traffic] {
         func traffic(_ transport: Statement.Transport, _ ranges: [ClosedRange<UInt16>]) -> [Traffic] {
             ranges.map { PortRange($0) }.map { Traffic(transport, $0.first...$0.last) }
         }

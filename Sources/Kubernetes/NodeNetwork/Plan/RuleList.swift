@@ -235,10 +235,10 @@ struct RuleList {
         }
         rules += self.list.ways.programs.inOrder.flatMap { self.ownWays(to: CIDR($0.node)) }
         rules += self.inUse(self.tables.allPorts).map { RoutingRule(priority: self.priorities.lookups, action: $0) }
-        rules += self.clusterIPs
         let admitted: [RoutingRule] = self.inUse(self.tables.admittedPorts).flatMap(self.forwardedPorts)
-        let byPort: [RoutingRule] = self.forwardedLANHosts + admitted + self.ciliumsQuestions
-        return rules + (byPort.isEmpty ? [] : self.ownWays(to: nil) + byPort)
+        // A pod's caller may have an address among the ClusterIPs too.
+        let calls: [RoutingRule] = self.clusterIPs + self.forwardedLANHosts + admitted + self.ciliumsQuestions
+        return rules + (calls.isEmpty ? [] : self.ownWays(to: nil) + calls)
     }
 
     private var clusterIPs: [RoutingRule] {

@@ -23,27 +23,35 @@ extension NodeRules {
             exception: { [[.inputInterface($0), .return]] })
         self.add(.init("accept_inner", [self.device, "lo"].map { [.inputInterface($0), .accept] } + inner))
         self.addForwardedEntry()
+        self.addUnservedClusterIPs()
         self.addLocalEntry()
         if self.input.isWorker, self.input.matchesRoutes { self.addForgedSources() }
     }
 
     private var onlyFromCluster: Statement { .goto(self.input.isWorker ? "from_inner" : "from_nodes") }
 
-    /// IPVS serves a ClusterIP in the hook `input`, and so does interception.
+    /// A ClusterIP arrives in the hook `input` by DNAT, IPVS or interception. Whatever else does is for an address of the machine,
+    /// even one that has come since the rules were made.
     private mutating func addLocalEntry() {
-        var matches: [Ruleset.Rule] = self.families.compactMap(\.services).map { [.originalDestination(in: $0)] }
+        let served: Ruleset.Rule = self.families[0].plan.facts.hasIPVS ? [] : [.rewrittenConnection]
+        var matches: [Ruleset.Rule] = self.families.compactMap(\.services).map { served + [.originalDestination(in: $0)] }
         if self.input.isWorker { matches.append([.transport(.tcp), .mark(self.input.intercept.mark), .unanswered]) }
         guard !matches.isEmpty else { return }
         self.add(.init("local_entry", .filter, .input, priority: -20, matches.map { $0 + [self.onlyFromCluster] }))
     }
 
-    private mutating func addForwardedEntry() {
-        // Conntrack must not remember these, or kube-proxy's rule would not apply to the connection when it comes.
-        var rules: [Ruleset.Rule] = self.families.filter { !$0.plan.defaultRoutedServices.isEmpty }.map {
+    /// Conntrack must not remember a packet for an unknown ClusterIP, or kube-proxy's rule would not apply to the connection when
+    /// it comes. This follows kube-proxy's filter, which rejects one for a Service without endpoints.
+    private mutating func addUnservedClusterIPs() {
+        let rules: [Ruleset.Rule] = self.families.filter { !$0.plan.defaultRoutedServices.isEmpty }.map {
             let services = Ruleset.NamedSet("unserved", $0.family, ranges: $0.plan.defaultRoutedServices)
             return [.outputInterface(self.device), .destination(in: services), .drop]
         }
-        rules.append([.fromResponder, .accept])
+        if !rules.isEmpty { self.add(.init("unserved_services", .filter, .forward, priority: 20, rules)) }
+    }
+
+    private mutating func addForwardedEntry() {
+        var rules: [Ruleset.Rule] = [[.fromResponder, .accept]]
         rules += self.families.compactMap(\.services).map {
             [.rewrittenConnection, .originalDestination(in: $0), self.onlyFromCluster]
         }

@@ -67,10 +67,13 @@ extension NodeRules {
         guard !unreported.isEmpty else { return }
         // Pods get the machine's resolver, which may be on such a Node.
         let queries: [Ruleset.Rule] = AdmittedTraffic.dns.map { $0.match + [.return] }
+        let programs: [Ruleset.Rule] = self.each { $0.matches($0.list.ways.programsBehindRouters, "behind_router") }.map {
+            $0 + [.return]
+        }
         let ofPods: [Ruleset.Rule] = self.roles.rules(
             where: { $0.role == .pods }, wanted: { [[.inputInterface($0)] + belongs] },
             exception: { [[.inputInterface($0), .return]] })
-        self.add(.init("if_of_pod", queries + ofPods))
+        self.add(.init("if_of_pod", queries + programs + ofPods))
     }
 
     /// Each rule matches a part of an entry of the list.

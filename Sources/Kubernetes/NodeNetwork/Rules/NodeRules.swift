@@ -37,7 +37,7 @@ struct NodeRules {
 
         /// The ranges of the ClusterIPs; nil while they are unknown.
         var services: Ruleset.NamedSet? {
-            let set = Ruleset.NamedSet("services", self.family, ranges: self.plan.input.assignment.serviceRanges)
+            let set = Ruleset.NamedSet("services", self.family, ranges: self.plan.serviceRanges)
             return set.count == 0 ? nil : set
         }
 
