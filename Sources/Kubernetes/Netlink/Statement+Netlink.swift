@@ -24,6 +24,7 @@ extension Statement {
         case .ownPacket: [.meta(NFT_META_IIF), .equals(.host(UInt32(0)))]
         case .outputBridge: [.meta(NFT_META_OIFKIND), .equals(Self.interfaceName("bridge"))]
         case .sourceRouted(let name): [.interfaceToSource, .equals(Self.interfaceName(name))]
+        case .destinationOfOtherInterface: [.typeOfDestinationOnInput, .equals(.host(UInt32(RTN_UNICAST)))]
         case .nextHop(let set): Self.family(set.family).expressions + [.nextHop(set.family), .lookup(set)]
         case .sourceOutside(let set): Self.isOutside(set, isSource: true)
         case .destinationOutside(let set): Self.isOutside(set, isSource: false)
@@ -195,6 +196,12 @@ extension NetlinkAttribute {
         .expression(
             "fib", .register(NFTA_FIB_DREG), .init(NFTA_FIB_RESULT, .network(NFT_FIB_RESULT_OIFNAME)),
             .init(NFTA_FIB_FLAGS, .network(NFTA_FIB_F_SADDR)))
+    }
+
+    fileprivate static var typeOfDestinationOnInput: Self {
+        .expression(
+            "fib", .register(NFTA_FIB_DREG), .init(NFTA_FIB_RESULT, .network(NFT_FIB_RESULT_ADDRTYPE)),
+            .init(NFTA_FIB_FLAGS, .network(NFTA_FIB_F_DADDR.rawValue | NFTA_FIB_F_IIF.rawValue)))
     }
 
     /// The statement also corrects the checksums of the IP header and of TCP or UDP.

@@ -39,6 +39,8 @@ package enum Statement: Equatable, Sendable {
     case outputBridge
     /// The route back to the packet's source leaves by this interface. The name may end in `*`. It needs the module nft_fib_inet.
     case sourceRouted(by: String)
+    /// The destination is no address of the interface on which the packet has arrived. It needs the same module.
+    case destinationOfOtherInterface
     /// The route's gateway is in the set; without a gateway, the destination.
     case nextHop(in: Ruleset.NamedSet)
     /// The packet belongs to a connection that has had a reply, or is an ICMP error about one.

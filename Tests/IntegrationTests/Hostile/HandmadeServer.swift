@@ -78,7 +78,8 @@ final class HandmadeServer: Sendable {
         var rng = SystemRandomNumberGenerator()
         let mine = Hello(
             role: .server, method: .token, name: "handmade", installation: self.installation, instance: self.instance,
-            cluster: "", nonce: (0..<32).map { _ in UInt8.random(in: 0...255, using: &rng) }, tokenID: "",
+            cluster: "", nonce: (0..<32).map { _ in UInt8.random(in: 0...255, using: &rng) },
+            tokenID: "\(self.certificate.fingerprint)",
             software: "handmade", resume: nil)
         try await link.send(mine)
         var payload = try await link.next(.hello)

@@ -58,7 +58,7 @@ def test_what_was_dropped_without_a_daemon_is_counted_and_explained(office):
     leaked = count_packets("router", "prerouting", f"ip daddr {{ {NAS}, {INTERNAL['c1']}, 198.19.0.0/16, 192.0.2.99 }}")
     own = office.node("w1")
     office.children.kill("w1")
-    run("w1", *(f"ip route flush table {table} dev gotunnel0" for table in ("main", 17002, 17004)))
+    run("w1", *(f"ip route flush table {table} dev gotunnel0" for table in ("main", 17002, 17003, 17004)))
     for place in "w1", "pod":
         for address in NAS, INTERNAL["c1"], "198.19.0.9":
             for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:

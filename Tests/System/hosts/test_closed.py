@@ -292,20 +292,35 @@ def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
     start_flannel(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
     world.cable("eth1", w1="10.100.0.11", nas="10.100.0.50")
-    world.host("printer", "10.100.77.5", "home")
+    world.host("printer", "10.101.77.5", "home")
+    put_service(world, "three", "10.101.3.7")
+    put_service(world, "four", "10.101.200.9")
     add_host_port(world, "w1", "10.42.1.5")
     serve("w1", SSH_PORT)
     put_service(world, "one", "10.100.3.7")
     put_service(world, "two", "10.100.200.9")
-    wait_for("w1 knows the range", lambda: "10.100.255.255" in run("w1", "nft list ruleset"))
+    wait_for("w1 knows the range", lambda: "10.100.1.0-10.101.255.255" in run("w1", "nft list ruleset"))
     assert answers("nas", "10.100.0.11", SSH_PORT) == "w1"
     assert answers("nas", "10.100.0.11", HOST_PORT) == "w1-pod"
     assert answers("printer", W1_LAN, HOST_PORT) == "w1-pod"
-    assert answers("w1-pod", "10.100.77.5") == "printer"
+    assert answers("w1-pod", "10.101.77.5") == "printer"
     world.children.kill("w1")
     run("w1", "ip address add 10.100.9.9/32 dev eth1")
     run("nas", "ip route add 10.100.9.9 via 10.100.0.11")
     assert answers("nas", "10.100.9.9", SSH_PORT) == "w1", "an address that the rules do not know"
+
+
+def test_a_wide_netmask_or_an_interface_that_comes_later_opens_no_cluster_ip(world):
+    rent_a_controller(world)
+    run("w1", "ip address add 10.0.0.10/8 dev eth0")
+    put_service(world, "db", "10.96.0.25")
+    wait_for("w1 knows the range", lambda: "10.96.0.0/27" in run("w1", "nft list ruleset"))
+    world.children.kill("w1")
+    run("w1", "ip link add kube-ipvs0 type bridge", "ip address add 10.96.0.25/32 dev kube-ipvs0")
+    run("laptop", f"ip route add 10.96.0.0/12 via {W1_LAN}")
+    assert answers("w1", "10.96.0.25") == answers("laptop", W1_LAN) == "w1"
+    assert answers("laptop", "10.96.0.25", timeout=SILENCE) == "TimeoutError"
+    assert_saved_ruleset_loads("w1")
 
 
 def test_netbirds_marks_are_not_taken_for_the_overlays(world):

@@ -53,9 +53,6 @@ struct MachineFacts: Sendable, Equatable {
         let source: IPAddress?
     }
 
-    /// In IPVS mode, kube-proxy gives this interface each ClusterIP.
-    static let ipvsDevice = "kube-ipvs0"
-
     /// Of both families, and without the device.
     let networks: MachineNetworks
     /// A pod's interface that has come since the survey is missing.
@@ -83,7 +80,6 @@ struct MachineFacts: Sendable, Equatable {
     var specificRoutes: [OwnRoute] { self.routes.filter { !$0.destination.isDefault } }
 
     var hasCNIWithOwnPools: Bool { self.interfaceNames.values.contains(where: KnownInterface.showsOwnPools) }
-    var hasIPVS: Bool { self.interfaceNames.values.contains(Self.ipvsDevice) }
     var hasCilium: Bool { self.interfaceNames.values.contains(KnownInterface.ciliumHost) }
 
     /// Without the link-local ones, of which each pod's interface has one.

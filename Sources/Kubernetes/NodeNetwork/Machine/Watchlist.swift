@@ -54,8 +54,8 @@ struct Watchlist: Sendable {
         let isInFacts: Bool =
             facts.routerInterfaces.contains(name) || facts.tunnelDevices.contains { $0.name == name }
             || facts.routes.contains { $0.interfaces.contains(name) }
-        let watched: [String] = [NodeNetworkSettings.interface, KnownInterface.ciliumHost, MachineFacts.ipvsDevice]
-        return watched.contains(name) || KnownInterface.isLookalike(name) || showsNewCNI || isInFacts
+        return [NodeNetworkSettings.interface, KnownInterface.ciliumHost].contains(name) || KnownInterface.isLookalike(name)
+            || showsNewCNI || isInFacts
     }
 }
 

@@ -22,6 +22,9 @@ package struct NodePlan: Sendable {
 
     /// Where proxies such as sing-box and Clash take their fake IPs from by default.
     private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
+    /// Prefix lengths of IPv4.
+    private static let widestLAN = 16
+    private static let widestServiceCIDR = 12
 
     init(_ input: NodeInput, _ assignment: NodeAssignment, facts: MachineFacts, roles: InterfaceRoles) {
         self.input = input
@@ -125,17 +128,16 @@ package struct NodePlan: Sendable {
 
     // MARK: ClusterIPs
 
-    /// kubeadm's 10.96.0.0/12 overlaps many a LAN. Interfaces such as kube-ipvs0 have real ClusterIPs.
-    private var subnets: [CIDR] {
-        let own: Set<MachineNetworks.Address> = self.facts.addresses.filter {
-            !KnownInterface.leadsToPods(self.facts.interfaceNames[$0.interface] ?? "")
-        }
-        return own.map(\.subnet)
+    /// Without those of interfaces such as kube-ipvs0, which are ClusterIPs.
+    private var machineAddresses: Set<MachineNetworks.Address> {
+        self.facts.addresses.filter { !KnownInterface.leadsToPods(self.facts.interfaceNames[$0.interface] ?? "") }
     }
 
-    /// Without this machine's subnets and the Nodes.
+    /// Without the Nodes and this machine's subnets: kubeadm's 10.96.0.0/12 overlaps many a LAN. A netmask such as /8 says nothing
+    /// about where machines are.
     var serviceRanges: [CIDR] {
-        let machines = RangeSet(self.subnets + (self.ownAddresses + self.machines).map { CIDR($0) })
+        let own: [CIDR] = self.machineAddresses.map { $0.subnet.length >= Self.widestLAN ? $0.subnet : CIDR($0.address) }
+        let machines = RangeSet(own + (self.ownAddresses + self.machines).map { CIDR($0) })
         return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
             .flatMap { $0.subtracting(machines.intersection($0)) }
     }
@@ -151,8 +153,10 @@ package struct NodePlan: Sendable {
     /// default route. These are the ranges for which they are routed into the device instead, and dropped.
     var defaultRoutedServices: [CIDR] {
         guard !self.podsBehindKubeProxy.isEmpty else { return [] }
-        // A range that has one of the machine's subnets probably has others of its site, behind the default route.
-        let ofSite: [CIDR] = self.input.assignment.serviceRanges.filter(RangeSet(self.subnets).overlaps)
+        // A site that lies in the Service CIDR probably has further subnets there, behind the default route.
+        let ofSite: [CIDR] = self.machineAddresses.filter { !$0.address.isIPv6 }.map {
+            CIDR(around: $0.address, length: Self.widestServiceCIDR)
+        }
         let taken = RangeSet(self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range) + ofSite)
         return self.serviceRanges.flatMap { $0.subtracting(taken.intersection($0)) }
     }

@@ -26,7 +26,7 @@ struct NodeWays: Sendable {
     /// that is only forwarded or has changed, and without a link the worker could never learn it.
     private(set) var vpnPorts: [IPAddress: [Traffic]] = [:]
 
-    /// What the worker's routes and links have shown; nil if it has yet to see them, as early at boot.
+    /// What the worker's routes and links have shown; nil while it is offline, as early at boot.
     private(set) var observed: Observations?
 
     struct Observations: Sendable, Equatable {
@@ -49,7 +49,7 @@ struct NodeWays: Sendable {
         let privateNodes = Set((cluster.nonWorkers + cluster.ipv6InternalIPs.values).filter(\.isPrivateOrUniqueLocal))
         let linkEnds: Set<IPAddress> = plan.input.links.callers.union(plan.input.links.addresses)
         let reachesPrivateNodes: Bool = !privateNodes.isDisjoint(with: linkEnds.union(plan.input.learned.neighbours))
-        let knowsItsWays: Bool = plan.facts.connectivity != .neverOnline && !linkEnds.isEmpty
+        let knowsItsWays: Bool = plan.facts.connectivity == .online && !linkEnds.isEmpty
         let earlier: Observations = knowsItsWays ? Observations() : plan.input.learned.ways
         if knowsItsWays { self.observed = Observations() }
         let controllers = Set(plan.assignment.controllers)

@@ -39,6 +39,8 @@ struct RuleList {
     private static let particularRuleLimit: Int = 64
     /// The same for the interfaces that get rules of their own.
     private static let interfaceLimit: Int = 8
+    /// A packet from one of these is taken for an answer.
+    private static let serverPorts: ClosedRange<Int> = 1...(PodPorts.firstEphemeralPort - 1)
 
     var all: [RoutingRule] {
         // The sources of a CNI's own table skip the later rules. That table leads only to Nodes, so `lan_hosts` comes first.
@@ -176,10 +178,14 @@ struct RuleList {
     private var datagrams: [RoutingRule] {
         guard self.plan.datagramSource != nil else { return [] }
         let dns = Traffic(.udp, AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort)
-        return self.list.carriedLANHosts.flatMap { host, entry in
+        let lookups: [RoutingRule] = self.list.carriedLANHosts.flatMap { host, entry in
             let traffic: [Traffic] = entry.traffic.filter { $0.transport == .udp }.flatMap { $0.subtracting(dns) }
             return self.rules(.lookUp(table: self.tables.datagrams), for: traffic, to: host.range, from: .machine)
         }
+        // A caller from the machine's own site may have a listed address.
+        let answers = RoutingRule(
+            priority: self.priorities.lookups, action: self.skip, sourcePorts: Self.serverPorts, isForOwnPackets: true)
+        return lookups.isEmpty ? [] : [answers] + lookups
     }
 
     /// A UDP server that is bound to all addresses must answer from the node address.
@@ -255,7 +261,7 @@ struct RuleList {
     private func ownWays(to destination: CIDR?) -> [RoutingRule] {
         let skipping = RoutingRule(priority: self.priorities.lookups, action: self.skip, destination: destination)
         var answers: RoutingRule = skipping
-        answers.sourcePorts = 1...(PodPorts.firstEphemeralPort - 1)
+        answers.sourcePorts = Self.serverPorts
         return [answers]
             + self.plan.roles.names(.outside).prefix(Self.interfaceLimit).map { name in
                 var rule: RoutingRule = skipping

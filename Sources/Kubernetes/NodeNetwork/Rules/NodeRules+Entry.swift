@@ -30,11 +30,13 @@ extension NodeRules {
 
     private var onlyFromCluster: Statement { .goto(self.input.isWorker ? "from_inner" : "from_nodes") }
 
-    /// A ClusterIP arrives in the hook `input` by DNAT, IPVS or interception. Whatever else does is for an address of the machine,
-    /// even one that has come since the rules were made.
+    /// A ClusterIP arrives in the hook `input` by DNAT, by interception, or as an address of an interface such as IPVS's. An uplink's
+    /// own address is none, even if it has come since the rules were made.
     private mutating func addLocalEntry() {
-        let served: Ruleset.Rule = self.families[0].plan.facts.hasIPVS ? [] : [.rewrittenConnection]
-        var matches: [Ruleset.Rule] = self.families.compactMap(\.services).map { served + [.originalDestination(in: $0)] }
+        let ways: [Statement] = [.rewrittenConnection] + (self.input.matchesRoutes ? [.destinationOfOtherInterface] : [])
+        var matches: [Ruleset.Rule] = self.families.compactMap(\.services).flatMap { services in
+            ways.map { [.originalDestination(in: services), $0] }
+        }
         if self.input.isWorker { matches.append([.transport(.tcp), .mark(self.input.intercept.mark), .unanswered]) }
         guard !matches.isEmpty else { return }
         self.add(.init("local_entry", .filter, .input, priority: -20, matches.map { $0 + [self.onlyFromCluster] }))
