@@ -3,6 +3,7 @@
 import signal
 import socket
 import time
+from contextlib import suppress
 
 import pytest
 from tunnelkit.commands import wait_for
@@ -99,6 +100,32 @@ def test_a_privileged_source_port_stays_one_and_a_restore_keeps_the_list(world):
     assert 800 != second < 1024
 
 
+def test_a_datagram_from_a_low_port_stays_in_the_tunnel_without_nftables(world):
+    lay_out(world, "c1")
+    set_up(world, "c1")
+    allow(world, NAS, ["1024-65535"])
+    wait_for_answer("w1", NAS, "nas")
+    leaked = count_packets("router", "prerouting", f"ip daddr {NAS}")
+    with network_namespace("w1"), socket.socket(type=socket.SOCK_DGRAM) as phone:
+        phone.bind(("192.168.1.11", 5060))
+        phone.settimeout(0.2)
+
+        def is_answered():
+            phone.sendto(b"?", (NAS, TRANSFER_PORT))
+            with suppress(TimeoutError):
+                return phone.recv(100).startswith(b"nas ")
+            return False
+
+        world.children.process("w1").send_signal(signal.SIGSTOP)
+        # Another program's NAT keeps conntrack at work, which then remembers the flow without its masquerading.
+        run("w1", "nft flush ruleset", "nft table ip cni { chain out { type nat hook postrouting priority 100 ; "
+                                       "ip saddr 10.244.0.0/16 masquerade ; } ; }")
+        assert not is_answered()
+        world.children.process("w1").send_signal(signal.SIGCONT)
+        wait_for("the flow has recovered", is_answered)
+    assert leaked() == 0
+
+
 def test_what_a_worker_reaches_by_itself_stays(world):
     lay_out(world, "c1")
     set_up(world, "c1")
@@ -112,6 +139,13 @@ def test_what_a_worker_reaches_by_itself_stays(world):
         neighbour.bind(("10.0.7.7", 0))
         neighbour.sendto(b"?", ("192.168.1.11", TRANSFER_PORT))
         assert neighbour.recv(100).startswith(b"w1 ")
+    run("w1", "sysctl -w net.ipv4.conf.all.rp_filter=2")
+    with network_namespace("router"), socket.socket(type=socket.SOCK_DGRAM) as phone:
+        phone.settimeout(5)
+        phone.bind(("10.0.7.7", 5060))
+        phone.sendto(b"?", ("192.168.1.11", TRANSFER_PORT))
+        assert phone.recv(100).startswith(b"w1 ")
+    run("w1", "sysctl -w net.ipv4.conf.all.rp_filter=1")
 
     allow(world)
     world.host("twin", NAS, "w1")

@@ -260,6 +260,8 @@ def test_a_neighbour_reaches_published_services_and_no_cluster_ip(world):
 
 def test_a_pod_sends_nothing_to_its_provider_while_kube_proxy_has_no_rule(world):
     rent_a_controller(world)
+    # In the same /12 as the ClusterIPs, but not among them.
+    run("w1", "ip address add 10.100.1.10/24 dev eth0")
     start_flannel(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
     put_service(world, "dns", "10.96.0.10")
@@ -315,12 +317,12 @@ def test_a_wide_netmask_or_an_interface_that_comes_later_opens_no_cluster_ip(wor
     run("w1", "ip address add 10.0.0.10/8 dev eth0")
     put_service(world, "db", "10.96.0.25")
     wait_for("w1 knows the range", lambda: "10.96.0.0/27" in run("w1", "nft list ruleset"))
+    assert_saved_ruleset_loads("w1")
     world.children.kill("w1")
     run("w1", "ip link add kube-ipvs0 type bridge", "ip address add 10.96.0.25/32 dev kube-ipvs0")
     run("laptop", f"ip route add 10.96.0.0/12 via {W1_LAN}")
     assert answers("w1", "10.96.0.25") == answers("laptop", W1_LAN) == "w1"
     assert answers("laptop", "10.96.0.25", timeout=SILENCE) == "TimeoutError"
-    assert_saved_ruleset_loads("w1")
 
 
 def test_netbirds_marks_are_not_taken_for_the_overlays(world):

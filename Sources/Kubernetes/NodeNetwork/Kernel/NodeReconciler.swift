@@ -88,7 +88,7 @@ struct NodeReconciler: Sendable {
         let hasNewFacts: Bool = try self.refreshSurvey(for: input)
         guard let survey else { throw KernelError("the machine's routes have not been read") }
         if let applied, !hasNewFacts, applied.state.input == input, !Self.mayGainIPv6(applied) {
-            try self.kernel.enforce(applied.state.ruleset)
+            if try self.kernel.enforce(applied.state.ruleset) { Self.forgetStaleFlows(of: applied) }
             return applied
         }
         self.applied = nil
@@ -199,11 +199,17 @@ struct NodeReconciler: Sendable {
         for case let family? in [state.ipv4, applied.ipv6] {
             // The lookup fails if there is no route.
             applied.misrouted.merge(RoutingPlan.misrouted(family, device: interface.index) { try? Route.lookUp($0, $1) }) { $1 }
-            guard hasNewTable, state.input.isWorker else { continue }
+        }
+        if hasNewTable { Self.forgetStaleFlows(of: applied) }
+        return applied
+    }
+
+    private static func forgetStaleFlows(of applied: Applied) {
+        guard applied.state.input.isWorker else { return }
+        for case let family? in [applied.state.ipv4, applied.ipv6] {
             // Without conntrack's netlink module, such a flow recovers when it has paused for 30 s.
             try? Conntrack.forgetDatagramFlows(
                 family.plan.family, where: family.list.isStale(ownAddresses: family.plan.ownAddresses))
         }
-        return applied
     }
 }

@@ -23,6 +23,7 @@ package struct NodePlan: Sendable {
     /// Where proxies such as sing-box and Clash take their fake IPs from by default.
     private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
     /// Prefix lengths of IPv4.
+    private static let usualLAN = 24
     private static let widestLAN = 16
     private static let widestServiceCIDR = 12
 
@@ -85,8 +86,10 @@ package struct NodePlan: Sendable {
     var allowedPorts: [PortRange] { self.input.assignment.clusterPorts + self.input.ownPorts }
 
     /// The machine's addresses in the networks that it shares with other machines.
-    var lans: LANs {
-        LANs(self.facts.networks) { [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[$0] ?? "")) }
+    var lans: LANs { LANs(self.facts.networks, leadsToMachines: self.leadsToMachines) }
+
+    private func leadsToMachines(_ interface: UInt32) -> Bool {
+        [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[interface] ?? ""))
     }
 
     // MARK: node_cidr
@@ -136,7 +139,9 @@ package struct NodePlan: Sendable {
     /// Without the Nodes and this machine's subnets: kubeadm's 10.96.0.0/12 overlaps many a LAN. A netmask such as /8 says nothing
     /// about where machines are.
     var serviceRanges: [CIDR] {
-        let own: [CIDR] = self.machineAddresses.map { $0.subnet.length >= Self.widestLAN ? $0.subnet : CIDR($0.address) }
+        let own: [CIDR] = self.machineAddresses.map {
+            $0.subnet.length >= Self.widestLAN ? $0.subnet : CIDR(around: $0.address, length: Self.usualLAN)
+        }
         let machines = RangeSet(own + (self.ownAddresses + self.machines).map { CIDR($0) })
         return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
             .flatMap { $0.subtracting(machines.intersection($0)) }
@@ -153,12 +158,19 @@ package struct NodePlan: Sendable {
     /// default route. These are the ranges for which they are routed into the device instead, and dropped.
     var defaultRoutedServices: [CIDR] {
         guard !self.podsBehindKubeProxy.isEmpty else { return [] }
-        // A site that lies in the Service CIDR probably has further subnets there, behind the default route.
-        let ofSite: [CIDR] = self.machineAddresses.filter { !$0.address.isIPv6 }.map {
-            CIDR(around: $0.address, length: Self.widestServiceCIDR)
-        }
-        let taken = RangeSet(self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range) + ofSite)
+        let routed: [CIDR] = self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range)
+        let taken = RangeSet(routed + self.sitesAmongServices)
         return self.serviceRanges.flatMap { $0.subtracting(taken.intersection($0)) }
+    }
+
+    /// A site that has ClusterIPs on both sides lies in the Service CIDR, and probably has further subnets there.
+    private var sitesAmongServices: [CIDR] {
+        self.facts.addresses.filter { !$0.address.isIPv6 && self.leadsToMachines($0.interface) }.compactMap { own in
+            let block = CIDR(around: own.address, length: Self.widestServiceCIDR)
+            let services: [CIDR] = self.input.assignment.serviceRanges.filter(block.overlaps)
+            let sides = Set(services.map { CIDR.precedes($0, CIDR(own.address)) })
+            return sides.count == 2 || services.contains { $0.contains(own.address) } ? block : nil
+        }
     }
 
     // MARK: Without a route

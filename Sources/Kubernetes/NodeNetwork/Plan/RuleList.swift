@@ -39,7 +39,6 @@ struct RuleList {
     private static let particularRuleLimit: Int = 64
     /// The same for the interfaces that get rules of their own.
     private static let interfaceLimit: Int = 8
-    /// A packet from one of these is taken for an answer.
     private static let serverPorts: ClosedRange<Int> = 1...(PodPorts.firstEphemeralPort - 1)
 
     var all: [RoutingRule] {
@@ -176,16 +175,20 @@ struct RuleList {
     /// route's source and not the node address: an unconnected socket would otherwise change its source once the host is no
     /// longer listed, and the guard would take that for a new flow.
     private var datagrams: [RoutingRule] {
-        guard self.plan.datagramSource != nil else { return [] }
+        guard let source = self.plan.datagramSource else { return [] }
         let dns = Traffic(.udp, AdmittedTraffic.dnsPort...AdmittedTraffic.dnsPort)
         let lookups: [RoutingRule] = self.list.carriedLANHosts.flatMap { host, entry in
             let traffic: [Traffic] = entry.traffic.filter { $0.transport == .udp }.flatMap { $0.subtracting(dns) }
             return self.rules(.lookUp(table: self.tables.datagrams), for: traffic, to: host.range, from: .machine)
         }
-        // A caller from the machine's own site may have a listed address.
-        let answers = RoutingRule(
-            priority: self.priorities.lookups, action: self.skip, sourcePorts: Self.serverPorts, isForOwnPackets: true)
-        return lookups.isEmpty ? [] : [answers] + lookups
+        // A caller from the machine's own site may have a listed address and port. A strict `rp_filter` asks for the way of the
+        // answer, and sees no mark.
+        var answers = RoutingRule(
+            priority: self.priorities.lookups, action: self.skip, source: CIDR(source), isForOwnPackets: true)
+        answers.sourcePorts = Self.serverPorts
+        answers.destinationPorts = Self.selector(PodPorts.firstEphemeralPort...65_535)
+        let listsCallersPorts: Bool = lookups.contains { ($0.destinationPorts?.upperBound ?? .max) > Self.serverPorts.upperBound }
+        return (listsCallersPorts ? [answers] : []) + lookups
     }
 
     /// A UDP server that is bound to all addresses must answer from the node address.

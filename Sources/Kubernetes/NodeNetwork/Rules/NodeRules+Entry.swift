@@ -33,9 +33,9 @@ extension NodeRules {
     /// A ClusterIP arrives in the hook `input` by DNAT, by interception, or as an address of an interface such as IPVS's. An uplink's
     /// own address is none, even if it has come since the rules were made.
     private mutating func addLocalEntry() {
-        let ways: [Statement] = [.rewrittenConnection] + (self.input.matchesRoutes ? [.destinationOfOtherInterface] : [])
+        let ways: [Ruleset.Rule] = self.input.matchesRoutes ? [[.rewrittenConnection], [.destinationOfOtherInterface]] : [[]]
         var matches: [Ruleset.Rule] = self.families.compactMap(\.services).flatMap { services in
-            ways.map { [.originalDestination(in: services), $0] }
+            ways.map { [.originalDestination(in: services)] + $0 }
         }
         if self.input.isWorker { matches.append([.transport(.tcp), .mark(self.input.intercept.mark), .unanswered]) }
         guard !matches.isEmpty else { return }

@@ -21,18 +21,30 @@ extension NodeRules {
             [.inputInterface(self.device), .source(in: $0.listed), .established, self.mark]
         }
         // After DNAT and IPVS. Interception comes later, and replaces the mark for the apiserver.
-        self.add(.init("output", .route, .output, priority: -95, self.linkOutputRules + entry))
+        let own: [Ruleset.Rule] = self.linkOutputRules + self.each(self.datagramAnswerRules)
+        self.add(.init("output", .route, .output, priority: -95, own + entry))
         self.add(.init("from_pods", .filter, .prerouting, priority: -95, replies + self.each(self.publishedPortRules) + entry))
         for family in self.families where family.family == .ipv6 { self.addReversePath(from: family.listed) }
     }
 
     /// A Node may call a container's port at the worker's own LAN address. The replies are forwarded, and the routing rule for pods
-    /// would take them into the tunnel. The links' mark skips that rule.
+    /// would take them into the tunnel.
     private func publishedPortRules(_ family: Family) -> [Ruleset.Rule] {
+        self.answersByOwnWay(family, matching: [.destination(in: family.listed)])
+    }
+
+    /// A caller from the machine's own site may have an address of `lan_hosts`, for which `RuleList.datagrams` takes all UDP.
+    private func datagramAnswerRules(_ family: Family) -> [Ruleset.Rule] {
+        let hosts = Ruleset.NamedSet("lan_hosts", family.family, ranges: family.list.carriedLANHosts.flatMap(\.entry.ranges))
+        return hosts.count == 0 ? [] : self.answersByOwnWay(family, matching: [.transport(.udp), .destination(in: hosts)])
+    }
+
+    /// For the answers to calls at the machine's outer addresses. The links' mark skips the routing rules.
+    private func answersByOwnWay(_ family: Family, matching match: Ruleset.Rule) -> [Ruleset.Rule] {
         let outer: Ruleset.NamedSet = self.outerAddresses(family)
         guard outer.count != 0, family.plan.facts.otherRules.rivalForLinkMark == nil else { return [] }
         let called = Statement.answeredAt(outer, isReply: true)
-        return [[.destination(in: family.listed), called, .mark(0), .setMark(self.input.linkMark), .return]]
+        return [match + [called, .mark(0), .setMark(self.input.linkMark), .return]]
     }
 
     /// The chain `listed` marks a packet if it belongs in the tunnel. The guard runs it too.
