@@ -8,7 +8,17 @@ from contextlib import contextmanager
 import pytest
 from tunnelkit import commands, distribution, kubeapi
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import SSH_PORT, TRANSFER_PORT, ask, assert_saved_ruleset_loads, connect, count_packets, run, serve
+from tunnelkit.hosts import (
+    SSH_PORT,
+    TRANSFER_PORT,
+    ask,
+    assert_saved_ruleset_loads,
+    connect,
+    count_packets,
+    ruleset,
+    run,
+    serve,
+)
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.topology import INTERNET
 
@@ -310,6 +320,18 @@ def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
     run("w1", "ip address add 10.100.9.9/32 dev eth1")
     run("nas", "ip route add 10.100.9.9 via 10.100.0.11")
     assert answers("nas", "10.100.9.9", SSH_PORT) == "w1", "an address that the rules do not know"
+
+
+def test_a_site_above_all_cluster_ips_keeps_its_other_subnets(world):
+    rent_a_controller(world)
+    start_flannel(world, "c1", "w1")
+    world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
+    run("w1", "ip address add 10.110.1.10/24 dev eth0")
+    world.host("printer", "10.101.77.5", "home")
+    for number, address in enumerate(["10.96.0.10", "10.101.3.7", "10.101.200.9"]):
+        put_service(world, f"service-{number}", address)
+    wait_for("w1 knows the range", lambda: "10.101.0.0/16" in ruleset("w1"))
+    assert answers("w1-pod", "10.101.77.5") == "printer"
 
 
 def test_a_wide_netmask_or_an_interface_that_comes_later_opens_no_cluster_ip(world):

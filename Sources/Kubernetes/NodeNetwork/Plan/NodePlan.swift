@@ -163,13 +163,13 @@ package struct NodePlan: Sendable {
         return self.serviceRanges.flatMap { $0.subtracting(taken.intersection($0)) }
     }
 
-    /// A site that has ClusterIPs on both sides lies in the Service CIDR, and probably has further subnets there.
+    /// A site that lies in the Service CIDR probably has further subnets there. Each range is a /16 at most, so several show a wide
+    /// Service CIDR such as kubeadm's.
     private var sitesAmongServices: [CIDR] {
         self.facts.addresses.filter { !$0.address.isIPv6 && self.leadsToMachines($0.interface) }.compactMap { own in
             let block = CIDR(around: own.address, length: Self.widestServiceCIDR)
             let services: [CIDR] = self.input.assignment.serviceRanges.filter(block.overlaps)
-            let sides = Set(services.map { CIDR.precedes($0, CIDR(own.address)) })
-            return sides.count == 2 || services.contains { $0.contains(own.address) } ? block : nil
+            return services.count > 1 || services.contains { $0.contains(own.address) } ? block : nil
         }
     }
 
