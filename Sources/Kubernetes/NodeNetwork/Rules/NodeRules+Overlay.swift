@@ -16,6 +16,11 @@ extension NodeRules {
     private var isOfWorker: Statement { .markBits(.max, mask: self.input.workerMark) }
     private var isOfStranger: Statement { .markBits(.max, mask: self.input.strangerMark) }
 
+    /// Flannel's are named before they exist, because they check no sender, and may come while no daemon runs.
+    private var wrappingDevices: [String] {
+        (["flannel.1", "flannel-v6.1"] + self.families[0].plan.overlayDevices.map(\.name)).withoutDuplicates()
+    }
+
     mutating func addOverlayOrigins() {
         self.addSenders()
         // wg-quick and mwan3 replace a packet's mark with its connection's.
@@ -40,9 +45,8 @@ extension NodeRules {
         forwarded += toClusterIPs + [self.isOfWorker, self.isOfStranger].map { [$0, .goto("unwrapped_onward")] }
         self.add(.init("unwrapped_forward", .filter, .forward, priority: -22, forwarded))
         self.addAnswers()
-        let wrapping: [String] = self.families[0].plan.overlayDevices.map(\.name)
         var rules: [Ruleset.Rule] = [[.established, .accept]]
-        rules += ([self.device] + wrapping).map { [.outputInterface($0), .goto("unwrapped_elsewhere")] }
+        rules += ([self.device] + self.wrappingDevices).map { [.outputInterface($0), .goto("unwrapped_elsewhere")] }
         self.add(.init("unwrapped_onward", rules + self.toPods(otherwise: .goto("unwrapped_elsewhere"))))
         self.add(
             .init(
@@ -55,7 +59,7 @@ extension NodeRules {
 
     /// Whoever forges an inner source chooses where the replies go, and could then send "replies" there too.
     private mutating func addAnswers() {
-        let remote: [String] = self.families[0].plan.overlayDevices.map(\.name) + self.machineInterfaces
+        let remote: [String] = self.wrappingDevices + self.machineInterfaces
         self.add(.init("answer_to_stranger", remote.map { [.inputInterface($0), .drop] }))
         // Only a Service leads on to another machine, and a worker's own address does not call one through the overlay.
         var rules: [Ruleset.Rule] = remote.map { [.inputInterface($0), .noDestinationNAT, .drop] }
