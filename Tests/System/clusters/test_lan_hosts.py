@@ -158,6 +158,23 @@ def test_what_a_worker_reaches_by_itself_stays(world):
     assert wait_for_answer("w1", WEB, "web") == "198.51.100.11"
 
 
+def test_a_workers_own_subnet_stays_out_of_the_tunnel_while_its_interface_is_down(world):
+    lay_out(world, "c1")
+    set_up(world, "c1")
+    world.cable("eth1", w1="10.0.9.1", printer="10.0.9.2")
+    serve("printer", TRANSFER_PORT)
+    run("w1", "ip link set eth1 down")
+    allow(world, "10.0.0.0/16")
+    wait_for_answer("w1", NAS, "nas")
+    entered = count_packets("w1", "postrouting", "oifname gotunnel0 ip daddr 10.0.9.2")
+    leaked = count_packets("router", "prerouting", "ip daddr 10.0.9.2")
+    for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+        ask("w1", "10.0.9.2", TRANSFER_PORT, kind, 0.5)
+    assert (entered(), leaked()) == (0, 0)
+    run("w1", "ip link set eth1 up")
+    wait_for_answer("w1", "10.0.9.2", "printer")
+
+
 def test_a_worker_beside_the_controllers_keeps_its_route_also_when_it_starts_without_them(world):
     lay_out(world, "c1")
     world.cable("trunk", router="10.9.0.2", office="10.9.0.1")

@@ -79,6 +79,13 @@ struct MachineFacts: Sendable, Equatable {
 
     var specificRoutes: [OwnRoute] { self.routes.filter { !$0.destination.isDefault } }
 
+    /// An interface that is down keeps its addresses and loses its routes. Behind a VPN's default route, the machine still counts
+    /// as online. Only for ranges on the watchlist is a missing route known to be missing.
+    var subnetsOfDownInterfaces: [CIDR] {
+        let routed = Set(self.routes.flatMap(\.interfaces))
+        return self.addresses.filter { !routed.contains(self.interfaceNames[$0.interface] ?? "") }.map(\.subnet)
+    }
+
     var hasCNIWithOwnPools: Bool { self.interfaceNames.values.contains(where: KnownInterface.showsOwnPools) }
     var hasCilium: Bool { self.interfaceNames.values.contains(KnownInterface.ciliumHost) }
 
