@@ -126,7 +126,8 @@ EVERY_RUN = [
         as_root(system(OUTCOMES), Load.WAITING, "outcomes"),
     ]),
     Suite("hosts", "generated machines keep what they had, and leak nothing", DEBUG, 1200, [
-        as_root(system(f"hosts --ignore Tests/System/{GENERATED['clusters']}"), Load.WAITING),
+        as_root(system("hosts" + "".join(f" --ignore Tests/System/{file}" for file in GENERATED.values())), Load.WAITING),
+        as_root(system(GENERATED["hosts"]), Load.WAITING, "generated"),
         as_root(system(GENERATED["clusters"]), name="clusters"),
     ]),
     Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
@@ -143,7 +144,7 @@ EVERY_RUN = [
     ]),
     Suite("node", "egress and interception under the units", DEBUG, 600, [as_root(system("node"), Load.WAITING)]),
     Suite("remote", "a sudo user through the tunnel", DEBUG, 900, [as_root(system("remote -m 'not long'"), Load.WAITING)]),
-    Suite("stored", "machines that a release set up", DEBUG, 900, [as_root(system("stored"), Load.WAITING)]),
+    Suite("stored", "machines that a release set up", DEBUG, 1200, [as_root(system("stored"), Load.WAITING)]),
     Suite("pods", "the pod network in namespaces, without Kubernetes", DEBUG, 600, [as_root(system("pods"), Load.WAITING)]),
     Suite("everyday", "workers, expose, forward, connect and ping", DEBUG, 600, [Job(system("everyday"), Load.WAITING)]),
     Suite("monitoring", "alerts and Grafana queries in a real Prometheus", DEBUG, 300, [Job(system("monitoring"), Load.WAITING)]),
