@@ -192,6 +192,27 @@ def test_a_connection_that_began_in_the_clear_is_reset(world, place):
     assert leaked() == 0
 
 
+def test_a_connection_is_reset_also_if_conntrack_first_sees_its_other_end(world):
+    world.host("c1", C1)
+    world.site("home", HOME, w1=W1_LAN)
+    world.init("c1")
+    with network_namespace("c1"):
+        listener = socket.create_server((C1, 30080))
+    with listener, connect("w1", C1, 30080) as early, listener.accept()[0] as far:
+        world.join("w1")
+        leaked = count_packets(INTERNET, "prerouting", "tcp dport 30080")
+        far.sendall(b"event")
+        assert early.recv(100) == b"event"
+
+        def send():
+            early.sendall(b"password")
+            early.recv(100)
+
+        with pytest.raises(ConnectionError):
+            send()
+        assert leaked() == 0
+
+
 def test_the_overlay_leads_a_worker_to_pods_and_admitted_ports_only(world):
     rent_a_controller(world)
     world.host("w2", "192.0.2.7")
