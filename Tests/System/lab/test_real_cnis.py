@@ -49,10 +49,10 @@ def test_a_network_policy_tells_pods_apart_through_the_tunnel():
 
 
 def test_a_pod_reaches_controllers_that_its_worker_has_a_route_to():
-    """As with a public InternalIP, only the admitted ports then enter the device."""
+    """As with a public InternalIP, only the ports of the controller's own programs then take that route. It has no sshd."""
     run("w1", "ip", "route", "add", "10.0.0.0/24", "via", "192.168.1.1")
     try:
-        wait_for("SSH takes that route", lambda: "eth0" in run("w1", "ip", "route", "get", "10.0.0.12", "dport", "22"))
+        assert "gotunnel0" in run("w1", "ip", "route", "get", "10.0.0.12", "ipproto", "tcp", "dport", "22")
         assert _status("https://10.0.0.12:10250/healthz") == "401"
         assert probes.user_of(POD) == "system:serviceaccount:default:default"
     finally:
