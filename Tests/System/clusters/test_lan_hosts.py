@@ -158,12 +158,14 @@ def test_what_a_worker_reaches_by_itself_stays(world):
     assert wait_for_answer("w1", WEB, "web") == "198.51.100.11"
 
 
-def test_a_workers_own_subnet_stays_out_of_the_tunnel_while_its_interface_is_down(world):
+def test_a_workers_own_subnet_stays_out_of_the_tunnel_while_it_has_no_gateway(world):
     lay_out(world, "c1")
     set_up(world, "c1")
     world.cable("eth1", w1="10.0.9.1", printer="10.0.9.2")
     serve("printer", TRANSFER_PORT)
-    run("w1", "ip link set eth1 down")
+    # Like a VPN's, this default route has no gateway.
+    run("router", "sysctl -w net.ipv4.conf.all.proxy_arp=1")
+    run("w1", "ip link set eth1 down", "ip route replace default dev eth0")
     allow(world, "10.0.0.0/16")
     wait_for_answer("w1", NAS, "nas")
     entered = count_packets("w1", "postrouting", "oifname gotunnel0 ip daddr 10.0.9.2")
@@ -173,6 +175,14 @@ def test_a_workers_own_subnet_stays_out_of_the_tunnel_while_its_interface_is_dow
     assert (entered(), leaked()) == (0, 0)
     run("w1", "ip link set eth1 up")
     wait_for_answer("w1", "10.0.9.2", "printer")
+
+
+def test_an_address_without_a_route_hides_no_listed_host(world):
+    lay_out(world, "c1")
+    set_up(world, "c1")
+    run("w1", "ip link add docker0 type bridge", "ip address add 10.0.0.1/24 dev docker0")
+    allow(world)
+    wait_for_answer("w1", NAS, "nas")
 
 
 def test_a_worker_beside_the_controllers_keeps_its_route_also_when_it_starts_without_them(world):

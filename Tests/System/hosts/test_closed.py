@@ -353,6 +353,9 @@ def test_a_site_above_all_cluster_ips_keeps_its_other_subnets(world):
         put_service(world, f"service-{number}", address)
     wait_for("w1 knows the range", lambda: "10.101.0.0/16" in ruleset("w1"))
     assert answers("w1-pod", "10.101.77.5") == "printer"
+    left = count_packets("home", "prerouting", "ip daddr 10.96.0.10")
+    ask("w1-pod", "10.96.0.10", TRANSFER_PORT, socket.SOCK_DGRAM, SILENCE)
+    assert left() == 0, "a query for the cluster's DNS"
 
 
 def test_a_wide_netmask_or_an_interface_that_comes_later_opens_no_cluster_ip(world):

@@ -79,9 +79,10 @@ struct MachineFacts: Sendable, Equatable {
 
     var specificRoutes: [OwnRoute] { self.routes.filter { !$0.destination.isDefault } }
 
-    /// An interface that is down keeps its addresses and loses its routes. Behind a VPN's default route, the machine still counts
-    /// as online. Only for ranges on the watchlist is a missing route known to be missing.
-    var subnetsOfDownInterfaces: [CIDR] {
+    /// An uplink that is down keeps its addresses, and loses its routes and its gateway. Behind a VPN's default route, the machine
+    /// still counts as online. Only for ranges on the watchlist is a missing route known to be missing.
+    var subnetsOfDownUplinks: [CIDR] {
+        guard self.networks.interfacesWithGateway.isEmpty else { return [] }
         let routed = Set(self.routes.flatMap(\.interfaces))
         return self.addresses.filter { !routed.contains(self.interfaceNames[$0.interface] ?? "") }.map(\.subnet)
     }

@@ -164,12 +164,14 @@ package struct NodePlan: Sendable {
     }
 
     /// A site that lies in the Service CIDR probably has further subnets there. Each range is a /16 at most, so several show a wide
-    /// Service CIDR such as kubeadm's.
+    /// Service CIDR such as kubeadm's. The first /24 has the apiserver and the cluster's DNS, and is never spared.
     private var sitesAmongServices: [CIDR] {
-        self.facts.addresses.filter { !$0.address.isIPv6 && self.leadsToMachines($0.interface) }.compactMap { own in
+        self.facts.addresses.filter { !$0.address.isIPv6 && self.leadsToMachines($0.interface) }.flatMap { own -> [CIDR] in
             let block = CIDR(around: own.address, length: Self.widestServiceCIDR)
             let services: [CIDR] = self.input.assignment.serviceRanges.filter(block.overlaps)
-            return services.count > 1 || services.contains { $0.contains(own.address) } ? block : nil
+            let isAmongThem: Bool = services.count > 1 || services.contains { $0.contains(own.address) }
+            guard isAmongThem, let first = services.min(by: CIDR.precedes) else { return [] }
+            return block.subtracting([CIDR(around: first.network, length: Self.usualLAN)])
         }
     }
 

@@ -143,7 +143,7 @@ struct TunnelList: Sendable {
     private static func lanHosts(of plan: NodePlan) -> [Entry] {
         let addresses: [IPAddress] = plan.machines + plan.facts.networks.addresses.map(\.address)
         let excluded: [CIDR] = plan.assignment.ranges + addresses.map { CIDR($0) }
-        let routed = RangeSet(plan.facts.specificRoutes.map(\.destination) + plan.facts.subnetsOfDownInterfaces)
+        let routed = RangeSet(plan.facts.specificRoutes.map(\.destination) + plan.facts.subnetsOfDownUplinks)
         let isBesideControllers: Bool = Self.linksOnlyWithinTheirNetwork(plan)
         return plan.assignment.lanHosts.map { host in
             let parts: [CIDR] = host.range.subtracting(excluded)
