@@ -114,7 +114,7 @@ def test_the_route_of_last_resort_serves_calico_and_strands_no_socket(world):
     site.start_kube_proxy()
     run("w1", f"sysctl -w net.ipv4.conf.{CNI.CALICO.value}.proxy_arp=1", "ip -4 route delete default")
     run("w1-pod", "ip route replace default via 169.254.1.1 dev eth0 onlink")
-    wait_for("w1 has the route", lambda: "table 17003" in run("w1", "ip -4 route show table all"))
+    wait_for("w1 has the route", lambda: "default dev gotunnel0 table 17003" in run("w1", "ip -4 route show table all"))
     from_w1 = f"w2 {world.node('w1')}"
     assert answer(("w1-pod", world.node("w2"), TRANSFER_PORT)) == from_w1
     source = site.w1.lan.router[4], 0
