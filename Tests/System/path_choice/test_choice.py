@@ -1,8 +1,9 @@
 """Which path the packets of two workers take."""
 
 import re
+import socket
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 import pytest
 from tunnelkit.commands import TIMEOUT, wait_for
@@ -36,19 +37,24 @@ def throttle(host, device, destination, rate="500kbit", queue="8k"):
 def flood(source, address):
     """As fast as the path allows."""
     def repeat(action):
-        with suppress(OSError):
-            while not is_over.is_set() and action() != b"":
+        try:
+            while action() != b"":
                 pass
+            ends.append("closed")
+        except OSError as error:
+            ends.append(repr(error))
 
-    is_over = threading.Event()
+    ends = []
     with connect(source, address, TRANSFER_PORT) as connection:
+        # A sender wakes when a third of its buffer is free. Megabytes take longer than any timeout to pass a throttled path.
+        connection.settimeout(None)
         threads = [threading.Thread(target=repeat, args=[action], daemon=True)
                    for action in (lambda: connection.sendall(bytes(65_536)), lambda: connection.recv(1 << 20))]
         for thread in threads:
             thread.start()
         yield
-        assert all(thread.is_alive() for thread in threads), "the connection has broken"
-        is_over.set()
+        assert ends == [], "the connection has broken"
+        connection.shutdown(socket.SHUT_RDWR)
 
 
 def wait_for_address(world, name, other, address, words):
