@@ -156,9 +156,15 @@ def test_a_worker_in_another_vlan_keeps_the_controllers_programs_and_its_open_co
     world.machine("c1", "server").set_up(
         "init", "--kubeconfig", world.directory / "admin.yaml", "--advertise", HOME, "--peer-address", "192.168.1.11",
         "--listen", ":17000", "--yes")
-    with connect("w1", "192.168.1.11", 2049) as mount:
+    with network_namespace("w1"):
+        export = socket.create_server(("192.168.20.10", 2049))
+    with network_namespace("c1"):
+        controllers_mount = socket.create_connection(("192.168.20.10", 2049), commands.TIMEOUT, ("", 801))
+    with export, controllers_mount, export.accept()[0] as served, connect("w1", "192.168.1.11", 2049) as mount:
         mount.recv(100)
         world.join("w1")
+        served.sendall(b"?")
+        assert controllers_mount.recv(1) == b"?"
         mount.sendall(b"!")
         assert mount.recv(1) == b"!"
     wait_for("a new connection works", lambda: ask("w1", "192.168.1.11", 2049, timeout=1) == "c1 192.168.20.10")

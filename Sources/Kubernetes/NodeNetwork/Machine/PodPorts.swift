@@ -10,6 +10,8 @@ enum PodPorts {
     /// A UDP socket from this port on is taken for a client's, which changes with every DNS query. A pod that does serve there,
     /// as WireGuard does at 51820, stays closed until `allow_ports` lists the port.
     static let firstEphemeralPort: Int = 32_768
+    static let serverPorts: ClosedRange<Int> = 1...(Self.firstEphemeralPort - 1)
+    static let callerPorts: ClosedRange<Int> = Self.firstEphemeralPort...65_535
 
     /// Sorted.
     /// - Parameter addresses: those at which workers reach the machine.

@@ -39,7 +39,6 @@ struct RuleList {
     private static let particularRuleLimit: Int = 64
     /// The same for the interfaces that get rules of their own.
     private static let interfaceLimit: Int = 8
-    private static let serverPorts: ClosedRange<Int> = 1...(PodPorts.firstEphemeralPort - 1)
 
     var all: [RoutingRule] {
         // The sources of a CNI's own table skip the later rules. That table leads only to Nodes, so `lan_hosts` comes first.
@@ -185,9 +184,9 @@ struct RuleList {
         // answer, and sees no mark.
         var answers = RoutingRule(
             priority: self.priorities.lookups, action: self.skip, source: CIDR(source), isForOwnPackets: true)
-        answers.sourcePorts = Self.serverPorts
-        answers.destinationPorts = Self.selector(PodPorts.firstEphemeralPort...65_535)
-        let listsCallersPorts: Bool = lookups.contains { ($0.destinationPorts?.upperBound ?? .max) > Self.serverPorts.upperBound }
+        answers.sourcePorts = PodPorts.serverPorts
+        answers.destinationPorts = Self.selector(PodPorts.callerPorts)
+        let listsCallersPorts: Bool = lookups.contains { $0.destinationPorts?.overlaps(PodPorts.callerPorts) ?? true }
         return (listsCallersPorts ? [answers] : []) + lookups
     }
 
@@ -264,7 +263,7 @@ struct RuleList {
     private func ownWays(to destination: CIDR?) -> [RoutingRule] {
         let skipping = RoutingRule(priority: self.priorities.lookups, action: self.skip, destination: destination)
         var answers: RoutingRule = skipping
-        answers.sourcePorts = Self.serverPorts
+        answers.sourcePorts = PodPorts.serverPorts
         return [answers]
             + self.plan.roles.names(.outside).prefix(Self.interfaceLimit).map { name in
                 var rule: RoutingRule = skipping

@@ -7,8 +7,11 @@ extension NodeRules {
     /// If a connection is older than conntrack, whoever speaks first counts as its initiator. Only the ports then show which end
     /// has called.
     private static let fromServerToCaller: Ruleset.Rule = [
-        .transport(.tcp), .sourcePort(1...(PodPorts.firstEphemeralPort - 1)),
-        .destinationPort(PodPorts.firstEphemeralPort...65_535),
+        .transport(.tcp), .sourcePort(PodPorts.serverPorts), .destinationPort(PodPorts.callerPorts),
+    ]
+    /// NFS clients call from a reserved port.
+    private static let fromServerToRPCCaller: Ruleset.Rule = [
+        .transport(.tcp), .sourcePort(1_024...PodPorts.serverPorts.upperBound), .destinationPort(665...1_023),
     ]
 
     /// The conntrack mark of a connection that the worker has opened, and that conntrack takes for one that has come in.
@@ -34,7 +37,8 @@ extension NodeRules {
 
         var kept: [Ruleset.Rule] = [[self.isMarked], [.mark(self.input.intercept.mark)]]
         // These have come in after all, as has the SSH session in which join runs.
-        kept += [[.transport(.tcp), .sourcePort(Self.sshPort...Self.sshPort)], Self.fromServerToCaller]
+        kept += [[.transport(.tcp), .sourcePort(Self.sshPort...Self.sshPort)]]
+        kept += [Self.fromServerToCaller, Self.fromServerToRPCCaller]
         // Such a connection shows that the worker has its own way there.
         kept += self.each { $0.matches($0.list.ways.untriedPrograms, "untried") }
         self.add(
