@@ -45,6 +45,7 @@ import TunnelWire
             }
             machine.assignment.opensPodPorts = true
             machine.assignment.serviceRanges = [cidr("10.96.0.0/24")]
+            machine.assignment.clusterIPs = [ip("10.96.0.1"), ip("10.96.0.10")]
             return machine
         }
     }

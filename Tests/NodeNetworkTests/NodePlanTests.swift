@@ -156,6 +156,7 @@ import TunnelWire
         worker.assignment.programs = [ip("10.0.0.11"): ProgramPorts(tcp: [22...22], udp: [1...65_535])]
         worker.assignment.programsBehindRouters = [ip("203.0.113.11"): ProgramPorts(tcp: [443...443])]
         worker.assignment.serviceRanges = [cidr("10.96.0.0/24"), cidr("fd00:96::/120")]
+        worker.assignment.clusterIPs = [ip("10.96.0.10"), ip("fd00:96::a")]
         var controller = NodeAssignmentFile.Contents(assignment: Machine.controller().assignment)
         controller.assignment.kind = .controller(.init(aliases: [ip("203.0.113.11")], peerAliases: [ip("203.0.113.12")]))
         controller.learned.neighbours = [ip("10.0.0.12")]

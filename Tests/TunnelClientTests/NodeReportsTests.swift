@@ -42,8 +42,10 @@ import TunnelWire
             NodeReports.merge([NodeNetworkInfo(address: Self.first, nonWorkers: [Self.node], details: details)], into: current)
         }
         let ssh = ProgramPorts(tcp: [22...22])
-        let told = merge(.init(serviceRanges: ["10.96.0.0/24"], programs: [Self.node: ssh, 0x0A00_0009: ssh]), into: nil)
+        let programs = [Self.node: ssh, 0x0A00_0009: ssh]
+        let told = merge(.init(serviceRanges: ["10.96.0.0/24"], programs: programs, clusterIPs: ["10.96.0.10", "a"]), into: nil)
         let silent = merge(.init(), into: told)
+        #expect(silent?.clusterIPs.map(\.description) == ["10.96.0.10"])
         #expect(silent?.programs == [Self.node.ip: ssh] && silent?.serviceRanges.map(\.description) == ["10.96.0.0/24"])
         #expect(merge(.init(programs: [Self.node: ProgramPorts()]), into: silent)?.programs == [Self.node.ip: ProgramPorts()])
         let rolledBack = NodeNetworkInfo(address: Self.first, nonWorkers: [Self.node], own: [Self.node], details: .init())

@@ -53,6 +53,10 @@ import TunnelWire
                 0xB1, "00000000 02 00 0000 0000 0000 0000 0000 0000 00 0001 0161 01 00000004 0001 00160017 0000"
             ),
             (
+                .nodeNetwork(NodeNetworkInfo(details: .init(clusterIPs: ["a"]))), 0xB1,
+                "00000000 02 00 0000 0000 0000 0000 0000 0000 00 0000 00 0000 0001 0161"
+            ),
+            (
                 .nodeNetwork(NodeNetworkInfo(details: .init(closedOverlays: ["a"]))), 0xB1,
                 "00000000 02 00 0000 0000 0000 0000 0000 0000 00 0000 00 0001 0161"
             ),

@@ -55,6 +55,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
         package let programs: [NodeAddress: ProgramPorts]
         /// Addresses of both families at which an overlay would reach a worker past the tunnel.
         package let closedOverlays: [String]
+        /// Those that exist, of both families.
+        package let clusterIPs: [String]
 
         package static let programsLimit: Int = 16
         private static let serviceRangeLimit: Int = 64
@@ -72,8 +74,9 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             ipv6InternalIPs: [NodeAddress: IPv6Address] = [:], lanHosts: [ForwardedRange] = [], missesLANHosts: Bool = false,
             announced: [NodeAddress: NodeAddress] = [:], serviceRanges: [String] = [],
             programs: [NodeAddress: ProgramPorts] = [:],
-            closedOverlays: [String] = []
+            closedOverlays: [String] = [], clusterIPs: [String] = []
         ) {
+            self.clusterIPs = Array(clusterIPs.prefix(Limits.listEntries))
             self.closedOverlays = Array(closedOverlays.prefix(Self.closedOverlayLimit))
             self.serviceRanges = Array(serviceRanges.prefix(Self.serviceRangeLimit))
             self.programs = Dictionary(programs.sorted { $0.key < $1.key }.prefix(Self.programsLimit).map { ($0, $1) }) { $1 }
@@ -162,13 +165,22 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             buffer.writeInteger(UInt16(announced.count))
             for (address, node) in announced { buffer.writeMultipleIntegers(address.number, node.number) }
         }
-        guard !details.serviceRanges.isEmpty || !details.programs.isEmpty || !details.closedOverlays.isEmpty else { return }
-        let end: Int = buffer.writerIndex
-        buffer.writeWireHosts(details.serviceRanges)
-        buffer.writePrograms(details.programs)
-        if !details.closedOverlays.isEmpty { buffer.writeWireHosts(details.closedOverlays) }
-        // Only a cluster at all the other limits leaves no room.
-        if buffer.writerIndex - start > Self.frameType.payloadLimit { buffer.moveWriterIndex(to: end) }
+        let hasHosts: Bool = [details.serviceRanges, details.closedOverlays, details.clusterIPs].contains { !$0.isEmpty }
+        guard hasHosts || !details.programs.isEmpty else { return }
+        // Only a cluster at the other limits leaves no room for a part.
+        func fits(_ write: (inout ByteBuffer) -> Void) -> Bool {
+            let end: Int = buffer.writerIndex
+            write(&buffer)
+            guard buffer.writerIndex - start > Self.frameType.payloadLimit else { return true }
+            buffer.moveWriterIndex(to: end)
+            return false
+        }
+        let hasWrittenRanges: Bool = fits {
+            $0.writeWireHosts(details.serviceRanges)
+            $0.writePrograms(details.programs)
+            if !details.closedOverlays.isEmpty || !details.clusterIPs.isEmpty { $0.writeWireHosts(details.closedOverlays) }
+        }
+        if hasWrittenRanges, !details.clusterIPs.isEmpty { _ = fits { $0.writeWireHosts(details.clusterIPs) } }
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
@@ -200,7 +212,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             announced: bits & 32 != 0 ? try buffer.readAnnounced() : [:],
             serviceRanges: buffer.readableBytes > 0 ? try buffer.readWireHosts("service ranges") : [],
             programs: buffer.readableBytes > 0 ? try buffer.readPrograms() : [:],
-            closedOverlays: buffer.readableBytes > 0 ? try buffer.readWireHosts("closed overlays") : [])
+            closedOverlays: buffer.readableBytes > 0 ? try buffer.readWireHosts("closed overlays") : [],
+            clusterIPs: buffer.readableBytes > 0 ? try buffer.readWireHosts("ClusterIPs") : [])
     }
 }
 

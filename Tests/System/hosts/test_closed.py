@@ -3,7 +3,7 @@
 import json
 import socket
 import threading
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import pytest
 from tunnelkit import commands, distribution, kubeapi
@@ -295,25 +295,44 @@ def test_a_neighbour_reaches_published_services_and_no_cluster_ip(world):
     connect("w1-pod", "10.96.0.1", 443).close()
 
 
-def test_a_pod_sends_nothing_to_its_provider_while_kube_proxy_has_no_rule(world):
+def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_rule(world):
     rent_a_controller(world)
-    # In the same /12 as the ClusterIPs, but not among them.
-    run("w1", "ip address add 10.100.1.10/24 dev eth0")
     start_flannel(world, "c1", "w1")
-    world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
     put_service(world, "dns", "10.96.0.10")
-    left = count_packets("home", "prerouting", "ip daddr 10.96.0.10")
+    put_service(world, "db", "10.103.4.4")
+    wait_for("w1 knows them", lambda: "10.103.4.4" in run("w1", "ip route show table all"))
 
-    def leaves(place):
-        before = left()
-        ask(place, "10.96.0.10", TRANSFER_PORT, socket.SOCK_DGRAM, SILENCE)
-        return left() > before
+    def leaves(place, address):
+        left = count_packets("home", "prerouting", f"ip daddr {address}")
+        ask(place, address, TRANSFER_PORT, socket.SOCK_STREAM, 0.1)
+        with network_namespace(place), socket.socket(type=socket.SOCK_DGRAM) as resolver, suppress(PermissionError):
+            resolver.sendto(b"?", (address, 53))
+        return left() > 0
 
-    wait_for("w1 knows the range", lambda: not leaves("w1-pod"))
-    assert leaves("w1"), "the machine may have used that address before it joined"
+    def assert_closed():
+        for place in "w1", "w1-pod":
+            assert [leaves(place, address) for address in ("10.96.0.10", "10.103.4.4", "10.96.0.9")] == [False, False, True]
+
+    assert_closed()
     world.children.kill("w1")
     run("w1", "nft flush ruleset")
-    assert not leaves("w1-pod")
+    assert_closed()
+
+
+def test_the_machine_calls_a_service_from_the_address_that_it_always_had(world):
+    rent_a_controller(world)
+    put_service(world, "nas", "10.96.0.20")
+    wait_for("w1 knows it", lambda: "10.96.0.20" in run("w1", "ip route show table all"))
+    run("w1", "sysctl -w net.ipv4.conf.all.rp_filter=1")
+    nft(world, "w1", """table ip kube { chain out { type nat hook output priority -100
+        ip daddr 10.96.0.20 dnat to 192.168.1.20; }; }""")
+
+    def calls():
+        return {ask("w1", "10.96.0.20", TRANSFER_PORT, kind) for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM)}
+
+    assert calls() == {f"laptop {W1_LAN}"}
+    world.children.kill("w1")
+    assert calls() == {f"laptop {W1_LAN}"}
 
 
 def test_a_service_without_endpoints_refuses_a_pod_at_once(world):
@@ -349,11 +368,10 @@ def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
     assert answers("nas", "10.100.9.9", SSH_PORT) == "w1", "an address that the rules do not know"
 
 
-def test_a_site_above_all_cluster_ips_keeps_its_other_subnets(world):
+def test_pods_keep_a_machine_between_the_cluster_ips(world):
     rent_a_controller(world)
     start_flannel(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
-    run("w1", "ip address add 10.110.1.10/24 dev eth0")
     world.host("printer", "10.101.77.5", "home")
     for number, address in enumerate(["10.96.0.10", "10.101.3.7", "10.101.200.9"]):
         put_service(world, f"service-{number}", address)

@@ -46,8 +46,7 @@ enum NodeReports {
         if case .ordinaryNode = kind {
             assignment.closedOverlays = Self.closedOverlays(agreeing) ?? current?.closedOverlays ?? []
         }
-        let services: [CIDR] = Set(details.flatMap(\.serviceRanges).compactMap { CIDR($0) }).sorted(by: CIDR.precedes)
-        assignment.serviceRanges = services.isEmpty ? current?.serviceRanges ?? [] : services
+        Self.setServices(of: &assignment, details, earlier: current)
         if case .worker = kind {
             assignment.programs = Self.programs(of: nonWorkers, agreeing, earlier: current)
             assignment.programsBehindRouters = Self.programsBehindRouters(of: nonWorkers, agreeing, earlier: current)
@@ -61,6 +60,17 @@ enum NodeReports {
             assignment.ipv6InternalIPs[node.ip] = address.ip
         }
         return assignment
+    }
+
+    /// A server that does not know the Services tells none.
+    private static func setServices(
+        of assignment: inout NodeAssignment, _ details: [NodeNetworkInfo.Details], earlier: NodeAssignment?
+    ) {
+        let ranges: [CIDR] = Set(details.flatMap(\.serviceRanges).compactMap { CIDR($0) }).sorted(by: CIDR.precedes)
+        assignment.serviceRanges = ranges.isEmpty ? earlier?.serviceRanges ?? [] : ranges
+        guard case .worker = assignment.kind else { return }
+        let addresses: [CIDR] = Set(details.flatMap(\.clusterIPs)).compactMap { IPAddress($0) }.map { CIDR($0) }
+        assignment.clusterIPs = ranges.isEmpty ? earlier?.clusterIPs ?? [] : addresses.sorted(by: CIDR.precedes).map(\.network)
     }
 
     /// A server tells its programs only for the addresses that its machine holds.

@@ -59,6 +59,8 @@ struct NodeTable: Sendable {
         /// Those of the ordinary Nodes, by the name of their client.
         var programs: [String: ProgramPorts] = [:]
         var serviceRanges: [CIDR] = []
+        /// Sorted, so that a list that is cut keeps those of the apiserver and the cluster's DNS.
+        var clusterIPs: [IPAddress] = []
         var clusterCIDRs: [CIDR] = []
         /// This speaks for the Nodes that `nodes` leaves out.
         var isDualStack: Bool = false
@@ -168,6 +170,7 @@ struct NodeTable: Sendable {
         assignment.clusterPorts = input.clusterPorts + input.apiserverPorts
         assignment.lanHosts = input.lanHosts
         assignment.serviceRanges = input.serviceRanges
+        assignment.clusterIPs = input.clusterIPs
         assignment.opensPodPorts = input.opensPodPorts
         assignment.isDualStack = input.hasIPv6
         assignment.ipv6InternalIPs = Dictionary(uniqueKeysWithValues: ipv6InternalIPs.map { ($0.ip, $1.ip) })
@@ -247,7 +250,7 @@ struct NodeTable: Sendable {
             announced: announced.reduce(into: [:]) { map, entry in
                 if let address = entry.key.node { map[address] = entry.value.node }
             }, serviceRanges: input.serviceRanges.map(\.description), programs: programs,
-            closedOverlays: closedOverlays.map(\.description))
+            closedOverlays: closedOverlays.map(\.description), clusterIPs: input.clusterIPs.map(\.description))
     }
 
     /// A worker's kubelet can report any address, so only the InternalIPs of non-worker Nodes count, and only outside the range.

@@ -289,6 +289,8 @@ struct ServerNodeNetwork: Sendable {
         input.programs = routing.nodes?.programs ?? [:]
         let clusterIPs: [IPAddress] = routing.watcher?.withView { $0.services.objects.values.flatMap(\.clusterIPs) } ?? []
         input.serviceRanges = clusterIPs.isEmpty ? earlier?.serviceRanges ?? [] : ServiceRanges.covering(clusterIPs)
+        let sorted: [IPAddress] = clusterIPs.map { CIDR($0) }.sorted(by: CIDR.precedes).map(\.network)
+        input.clusterIPs = sorted.isEmpty ? earlier?.clusterIPs ?? [] : sorted
         input.clusterCIDRs = settings?.clusterCIDRs ?? []
         let strays = StrayNodes(routing, records, earlier: earlier)
         input.strayNodes = strays.guarded(answers: self.strayDialer.answers(of: strays.suspects))

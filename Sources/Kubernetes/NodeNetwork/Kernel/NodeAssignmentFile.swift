@@ -43,6 +43,7 @@ package struct NodeAssignmentFile: Sendable {
         var reachedNodes: [String]?
         var ambiguousNodes: [String]?
         var serviceRanges: [String]?
+        var clusterIPs: [String]?
         var programs: StoredPrograms?
         var hostPrograms: [String: StoredPrograms]?
         var programsBehindRouters: [String: StoredPrograms]?
@@ -120,6 +121,7 @@ package struct NodeAssignmentFile: Sendable {
             IPAddress($0)
         }
         assignment.serviceRanges = document.serviceRanges?.compactMap { CIDR($0) } ?? []
+        assignment.clusterIPs = document.clusterIPs?.compactMap { IPAddress($0) } ?? []
         assignment.programs = Self.programs(document.hostPrograms)
         assignment.programsBehindRouters = Self.programs(document.programsBehindRouters)
         return Contents(assignment: assignment, learned: Self.learned(in: document))
@@ -210,6 +212,7 @@ package struct NodeAssignmentFile: Sendable {
         document.neighbours = learned.neighbours.map(\.description)
         document.closedOverlays = assignment.closedOverlays.map(\.description)
         document.serviceRanges = assignment.serviceRanges.map(\.description)
+        document.clusterIPs = assignment.clusterIPs.map(\.description)
         document.hasLinkedByVPN = learned.hasLinkedByVPN
         document.reachedNodes = learned.ways.reached.map(\.description)
         document.ambiguousNodes = learned.ways.ambiguous.map(\.description)

@@ -60,6 +60,8 @@ package struct NodeAssignment: Sendable, Equatable {
     package var lanHosts: [LANHost] = []
     /// Ranges that have all ClusterIPs, of both families.
     package var serviceRanges: [CIDR] = []
+    /// Those that exist. Sorted.
+    package var clusterIPs: [IPAddress] = []
     /// On a worker: what those of `nonWorkers` that run a daemon have said of their own programs.
     package var programs: [IPAddress: ProgramPorts] = [:]
     /// The same for a controller's addresses that a router holds, which may forward further ports to other machines.

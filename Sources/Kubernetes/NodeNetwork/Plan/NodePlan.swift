@@ -25,7 +25,6 @@ package struct NodePlan: Sendable {
     /// Prefix lengths of IPv4.
     private static let usualLAN = 24
     private static let widestLAN = 16
-    private static let widestServiceCIDR = 12
 
     init(_ input: NodeInput, _ assignment: NodeAssignment, facts: MachineFacts, roles: InterfaceRoles) {
         self.input = input
@@ -86,10 +85,8 @@ package struct NodePlan: Sendable {
     var allowedPorts: [PortRange] { self.input.assignment.clusterPorts + self.input.ownPorts }
 
     /// The machine's addresses in the networks that it shares with other machines.
-    var lans: LANs { LANs(self.facts.networks, leadsToMachines: self.leadsToMachines) }
-
-    private func leadsToMachines(_ interface: UInt32) -> Bool {
-        [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[interface] ?? ""))
+    var lans: LANs {
+        LANs(self.facts.networks) { [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[$0] ?? "")) }
     }
 
     // MARK: node_cidr
@@ -147,32 +144,14 @@ package struct NodePlan: Sendable {
             .flatMap { $0.subtracting(machines.intersection($0)) }
     }
 
-    /// Where this worker's pods have their addresses, as far as it knows. Cilium's never send a ClusterIP to the kernel.
-    var podsBehindKubeProxy: [CIDR] {
-        guard self.input.isWorker, !self.facts.hasCilium else { return [] }
-        let pools: [CIDR] = self.facts.hasCNIWithOwnPools ? self.input.assignment.podRanges : []
-        return (self.input.podRanges.known(on: self.facts) + pools).filter { AddressFamily($0.network) == self.family }
-    }
-
-    /// While kube-proxy has no rule for a ClusterIP, as after `nft flush ruleset`, the pods' packets for it would follow the
-    /// default route. These are the ranges for which they are routed into the device instead, and dropped.
-    var defaultRoutedServices: [CIDR] {
-        guard !self.podsBehindKubeProxy.isEmpty else { return [] }
+    /// While kube-proxy has no rule for a ClusterIP, as after `nft flush ruleset`, a worker's packets for it would follow the default
+    /// route. These are routed into the device instead, and dropped. Their neighbours in the range may be machines of the site.
+    var defaultRoutedClusterIPs: [IPAddress] {
+        guard self.input.isWorker, self.datagramSource != nil else { return [] }
+        let services = RangeSet(self.serviceRanges)
         let routed: [CIDR] = self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range)
-        let taken = RangeSet(routed + self.sitesAmongServices)
-        return self.serviceRanges.flatMap { $0.subtracting(taken.intersection($0)) }
-    }
-
-    /// A site that lies in the Service CIDR probably has further subnets there. Each range is a /16 at most, so several show a wide
-    /// Service CIDR such as kubeadm's. The first /24 has the apiserver and the cluster's DNS, and is never spared.
-    private var sitesAmongServices: [CIDR] {
-        self.facts.addresses.filter { !$0.address.isIPv6 && self.leadsToMachines($0.interface) }.flatMap { own -> [CIDR] in
-            let block = CIDR(around: own.address, length: Self.widestServiceCIDR)
-            let services: [CIDR] = self.input.assignment.serviceRanges.filter(block.overlaps)
-            let isAmongThem: Bool = services.count > 1 || services.contains { $0.contains(own.address) }
-            guard isAmongThem, let first = services.min(by: CIDR.precedes) else { return [] }
-            return block.subtracting([CIDR(around: first.network, length: Self.usualLAN)])
-        }
+        let taken = RangeSet(routed + self.input.links.addresses.map { CIDR($0) })
+        return self.input.assignment.clusterIPs.filter { services.contains($0) && !taken.contains($0) }
     }
 
     // MARK: Without a route

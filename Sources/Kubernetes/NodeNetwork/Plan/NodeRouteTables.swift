@@ -15,7 +15,7 @@ struct NodeRouteTables {
     var admittedPorts: UInt32 { self.allPorts - 1 }
     /// The table with a default route, for a worker that has none of its own.
     var lastResort: UInt32 { self.allPorts + 1 }
-    /// A worker that has one uses that table for its own datagrams to `lan_hosts`.
+    /// A worker that has one uses that table for its own datagrams to `lan_hosts`, and for ClusterIPs.
     var datagrams: UInt32 { self.lastResort }
     /// The table for the other destinations, such as `lan_hosts`, each of which lists its own ports.
     var listedPorts: UInt32 { self.allPorts + 2 }

@@ -13,7 +13,7 @@ struct RoutingPlan: Sendable {
 
     init(_ plan: NodePlan, _ list: TunnelList) {
         let tables: [UInt32: [CIDR]] = Self.destinations(plan, list)
-        self.routes = Self.routes(to: tables, plan) + Self.datagramRoutes(plan, list)
+        self.routes = Self.routes(to: tables, plan) + Self.routesWithDefaultSource(plan, list)
         self.rules = RuleList(plan: plan, list: list, destinations: tables).all.map { original in
             var rule: RoutingRule = original
             rule.family = plan.family
@@ -30,8 +30,7 @@ struct RoutingPlan: Sendable {
             Route.mainTable: list.ranges(.nodeCIDR),
             plan.tables.allPorts: list.ranges(.nodeCIDR) + list.ranges(.wholeNodes),
             plan.tables.admittedPorts: list.ways.partial.map { CIDR($0) },
-            plan.tables.listedPorts: (list.ranges(.routers) + lanHosts + announced + plan.defaultRoutedServices)
-                .withoutDuplicates(),
+            plan.tables.listedPorts: (list.ranges(.routers) + lanHosts + announced).withoutDuplicates(),
             plan.tables.lastResort: plan.needsLastResort ? [plan.family.everything] : [],
         ]
         return tables.filter { !$0.value.isEmpty }
@@ -56,10 +55,11 @@ struct RoutingPlan: Sendable {
         return addresses.map { route(to: CIDR($0), in: plan.tables.allPorts) } + fallbacks
     }
 
-    /// See `RuleList.datagrams`.
-    private static func datagramRoutes(_ plan: NodePlan, _ list: TunnelList) -> [Route] {
+    /// See `RuleList.datagrams` and `RuleList.clusterIPs`.
+    private static func routesWithDefaultSource(_ plan: NodePlan, _ list: TunnelList) -> [Route] {
         guard let source = plan.datagramSource else { return [] }
-        return list.carriedLANHosts.flatMap(\.entry.ranges).withoutDuplicates().map {
+        let clusterIPs: [CIDR] = plan.defaultRoutedClusterIPs.map { CIDR($0) }
+        return (list.carriedLANHosts.flatMap(\.entry.ranges) + clusterIPs).withoutDuplicates().map {
             Route(destination: $0, table: plan.tables.datagrams, metric: NodeRouteTables.metric, source: source)
         }
     }

@@ -22,9 +22,9 @@ import Support
 ///
 /// They choose the way of a new connection without nftables, so a flush of that sends nothing in the clear.
 ///
-/// Apart from those for overlays and `datagrams`, no rule takes the machine's own packets that have another source and no
-/// mark. So the replies of a connection that came in over its own network go back the same way,
-/// and ARP and `rp_filter` see nothing unusual.
+/// Apart from those for overlays, `clusterIPs` and `datagrams`, no rule takes the machine's own packets that have another source
+/// and no mark. So the replies of a connection that came in over its own network go back the same way, and
+/// ARP and `rp_filter` see nothing unusual.
 struct RuleList {
     let plan: NodePlan
     let list: TunnelList
@@ -56,7 +56,7 @@ struct RuleList {
         }
         if self.plan.input.isWorker {
             lookups += self.decided(self.tables.allPorts) + self.decided(self.tables.admittedPorts)
-            lookups += self.overlays + self.programs + self.undecided + self.datagrams + self.forwarded
+            lookups += self.overlays + self.clusterIPs + self.programs + self.undecided + self.datagrams + self.forwarded
         }
         return self.exemptions + lookups + [RoutingRule(priority: self.priorities.end, action: .nothing)] + self.lastResort
     }
@@ -93,6 +93,16 @@ struct RuleList {
     private var overlays: [RoutingRule] {
         self.inUse(self.tables.allPorts, self.tables.admittedPorts).flatMap {
             self.rules($0, for: AdmittedTraffic.overlays, from: .machine)
+        }
+    }
+
+    /// The routes have the default route's source, so a program's connection to a Service is as it would be without them. The same
+    /// table has the LAN hosts, but only for datagrams.
+    private var clusterIPs: [RoutingRule] {
+        let addresses = RangeSet(self.plan.defaultRoutedClusterIPs.map { CIDR($0) })
+        let lanHosts: [CIDR] = self.plan.assignment.lanHosts.map(\.range)
+        return self.plan.input.assignment.serviceRanges.flatMap { $0.subtracting(lanHosts) }.filter(addresses.overlaps).map {
+            RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.datagrams), destination: $0)
         }
     }
 
@@ -244,17 +254,8 @@ struct RuleList {
         rules += self.list.ways.programs.inOrder.flatMap { self.ownWays(to: CIDR($0.node)) }
         rules += self.inUse(self.tables.allPorts).map { RoutingRule(priority: self.priorities.lookups, action: $0) }
         let admitted: [RoutingRule] = self.inUse(self.tables.admittedPorts).flatMap(self.forwardedPorts)
-        // A pod's caller may have an address among the ClusterIPs too.
-        let calls: [RoutingRule] = self.clusterIPs + self.forwardedLANHosts + admitted + self.ciliumsQuestions
+        let calls: [RoutingRule] = self.forwardedLANHosts + admitted + self.ciliumsQuestions
         return rules + (calls.isEmpty ? [] : self.ownWays(to: nil) + calls)
-    }
-
-    private var clusterIPs: [RoutingRule] {
-        let lookUp = RoutingRule.Action.lookUp(table: self.tables.listedPorts)
-        let services: ArraySlice<CIDR> = self.plan.defaultRoutedServices.prefix(Self.particularRuleLimit)
-        return self.plan.podsBehindKubeProxy.flatMap { pods in
-            services.map { RoutingRule(priority: self.priorities.lookups, action: lookUp, source: pods, destination: $0) }
-        }
     }
 
     /// A neighbour that routes through this machine keeps its way. So do the answers of a pod or a container, because a Node may call

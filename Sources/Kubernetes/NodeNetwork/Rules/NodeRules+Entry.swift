@@ -45,11 +45,11 @@ extension NodeRules {
     /// Conntrack must not remember a packet for an unknown ClusterIP, or kube-proxy's rule would not apply to the connection when
     /// it comes. This follows kube-proxy's filter, which rejects one for a Service without endpoints.
     private mutating func addUnservedClusterIPs() {
-        let rules: [Ruleset.Rule] = self.families.filter { !$0.plan.defaultRoutedServices.isEmpty }.map {
-            let services = Ruleset.NamedSet("unserved", $0.family, ranges: $0.plan.defaultRoutedServices)
-            return [.outputInterface(self.device), .destination(in: services), .drop]
+        let rules: [Ruleset.Rule] = self.each { family in
+            guard let services = family.services, !family.plan.defaultRoutedClusterIPs.isEmpty else { return [] }
+            return [[.outputInterface(self.device), .destination(in: services), .destinationOutside(family.listed), .drop]]
         }
-        if !rules.isEmpty { self.add(.init("unserved_services", .filter, .forward, priority: 20, rules)) }
+        if !rules.isEmpty { self.add(.init("unserved_services", .filter, .postrouting, priority: 20, rules)) }
     }
 
     private mutating func addForwardedEntry() {
