@@ -148,8 +148,13 @@ def test_a_worker_and_its_pods_keep_a_controllers_program_at_its_external_ip(wor
             connect(place, C1, 443).close()
 
 
-def test_a_worker_in_another_vlan_keeps_the_controllers_programs_and_its_open_connection(world):
+@pytest.mark.parametrize("has_cilium", [False, True], ids=["plain", "cilium"])
+def test_a_worker_in_another_vlan_keeps_the_controllers_programs_and_its_open_connection(world, has_cilium):
     world.site("router", HOME, c1="192.168.1.11", w1="192.168.20.10")
+    if has_cilium:
+        # Its chain CILIUM_OUTPUT.
+        nft(world, "w1", """table ip cilium { chain out { type filter hook output priority 0
+            meta mark set meta mark & 0xfffff0ff | 0xc00; }; }""")
     run("router", f"nft add rule ip nat in ip daddr {HOME} tcp dport 17000 dnat to 192.168.1.11")
     serve("c1", 2049)
     world.start_kubernetes("c1")

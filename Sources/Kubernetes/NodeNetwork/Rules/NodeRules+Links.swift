@@ -54,8 +54,11 @@ extension NodeRules {
     /// The guard's first rules. No link passes them.
     var linkGuardRules: [Ruleset.Rule] {
         guard self.input.isWorker else { return [] }
-        let hasMark = Statement.mark(self.input.linkMark)
-        let rewritten: Ruleset.Rule = [hasMark, .unanswered, .destinationNAT, .goto("rewritten_link")]
-        return (self.exemptsLinksFromServices ? [rewritten] : []) + [[hasMark, .return]]
+        // Cilium writes its own bits into the mark of each of the machine's packets, once that has its route.
+        let withCiliumsBits: UInt32 = self.input.linkMark & ~0xF00 | 0xC00
+        return [self.input.linkMark, withCiliumsBits].flatMap { mark -> [Ruleset.Rule] in
+            let rewritten: Ruleset.Rule = [.mark(mark), .unanswered, .destinationNAT, .goto("rewritten_link")]
+            return (self.exemptsLinksFromServices ? [rewritten] : []) + [[.mark(mark), .return]]
+        }
     }
 }
