@@ -305,7 +305,8 @@ def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_r
     start_flannel(world, "c1", "w1")
     put_service(world, "dns", "10.96.0.10")
     put_service(world, "db", "10.103.4.4")
-    wait_for("w1 knows them", lambda: "10.103.4.4" in run("w1", "ip route show table all"))
+    world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
+    wait_for("w1 knows them", lambda: "from 10.42.1.0/24 to 10.103.4.4" in run("w1", "ip rule"))
 
     def leaves(place, address):
         left = count_packets("home", "prerouting", f"ip daddr {address}")
@@ -315,10 +316,20 @@ def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_r
         return left() > 0
 
     def assert_closed():
-        for place in "w1", "w1-pod":
-            assert [leaves(place, address) for address in ("10.96.0.10", "10.103.4.4", "10.96.0.9")] == [False, False, True]
+        for place, keeps_other_addresses in ("w1", True), ("w1-pod", False):
+            left = [leaves(place, address) for address in ("10.96.0.10", "10.103.4.4", "10.96.0.9")]
+            assert left == [False, False, keeps_other_addresses], place
 
     assert_closed()
+    default_route = run("w1", "ip route show default")
+    run("w1", "ip route delete default")
+    wait_for("w1 has seen that", lambda: "src 192.168.1.11" not in run("w1", "ip route show table 17003"))
+    world.children.kill("w1")
+    run("w1", f"ip route add {default_route}")
+    assert [leaves(place, "10.96.0.10") for place in ("w1", "w1-pod")] == [False, False]
+    world["w1"].start()
+    wait_for("w1 has seen the route", lambda: "src 192.168.1.11" in run("w1", "ip route show table 17003"))
+    wait_for("w1 has its usual rules", lambda: "unreachable" not in run("w1", "ip rule"))
     world.children.kill("w1")
     run("w1", "nft flush ruleset")
     assert_closed()
@@ -373,18 +384,20 @@ def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
     assert answers("nas", "10.100.9.9", SSH_PORT) == "w1", "an address that the rules do not know"
 
 
-def test_pods_keep_a_machine_between_the_cluster_ips(world):
+def test_a_site_above_all_cluster_ips_keeps_its_other_subnets(world):
     rent_a_controller(world)
     start_flannel(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
+    run("w1", "ip address add 10.110.1.10/24 dev eth0")
     world.host("printer", "10.101.77.5", "home")
     for number, address in enumerate(["10.96.0.10", "10.101.3.7", "10.101.200.9"]):
         put_service(world, f"service-{number}", address)
     wait_for("w1 knows the range", lambda: "10.101.0.0/16" in ruleset("w1"))
     assert answers("w1-pod", "10.101.77.5") == "printer"
-    left = count_packets("home", "prerouting", "ip daddr 10.96.0.10")
-    ask("w1-pod", "10.96.0.10", TRANSFER_PORT, socket.SOCK_DGRAM, SILENCE)
-    assert left() == 0, "a query for the cluster's DNS"
+    wait_for("w1 knows the address", lambda: "10.101.3.7" in run("w1", "ip route show table all"))
+    left = count_packets("home", "prerouting", "ip daddr 10.101.3.7")
+    ask("w1-pod", "10.101.3.7", TRANSFER_PORT, socket.SOCK_DGRAM, SILENCE)
+    assert left() == 0
 
 
 def test_a_wide_netmask_or_an_interface_that_comes_later_opens_no_cluster_ip(world):

@@ -22,9 +22,6 @@ package struct NodePlan: Sendable {
 
     /// Where proxies such as sing-box and Clash take their fake IPs from by default.
     private static let fakeIPs = CIDR(around: IPAddress(ipv4: 0xC612_0000), length: 15)
-    /// Prefix lengths of IPv4.
-    private static let usualLAN = 24
-    private static let widestLAN = 16
 
     init(_ input: NodeInput, _ assignment: NodeAssignment, facts: MachineFacts, roles: InterfaceRoles) {
         self.input = input
@@ -85,8 +82,10 @@ package struct NodePlan: Sendable {
     var allowedPorts: [PortRange] { self.input.assignment.clusterPorts + self.input.ownPorts }
 
     /// The machine's addresses in the networks that it shares with other machines.
-    var lans: LANs {
-        LANs(self.facts.networks) { [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[$0] ?? "")) }
+    var lans: LANs { LANs(self.facts.networks, leadsToMachines: self.leadsToMachines) }
+
+    func leadsToMachines(_ interface: UInt32) -> Bool {
+        [.lan, .outside].contains(self.roles.role(of: self.facts.interfaceNames[interface] ?? ""))
     }
 
     // MARK: node_cidr
@@ -125,34 +124,6 @@ package struct NodePlan: Sendable {
 
     /// On a worker: its own addresses that another Node has as its InternalIP.
     var sharedAddresses: [IPAddress] { self.input.isWorker ? self.assignment.nonWorkers.filter(self.facts.networks.has) : [] }
-
-    // MARK: ClusterIPs
-
-    /// Without those of interfaces such as kube-ipvs0, which are ClusterIPs.
-    private var machineAddresses: Set<MachineNetworks.Address> {
-        self.facts.addresses.filter { !KnownInterface.leadsToPods(self.facts.interfaceNames[$0.interface] ?? "") }
-    }
-
-    /// Without the Nodes and this machine's subnets: kubeadm's 10.96.0.0/12 overlaps many a LAN. A netmask such as /8 says nothing
-    /// about where machines are.
-    var serviceRanges: [CIDR] {
-        let own: [CIDR] = self.machineAddresses.map {
-            $0.subnet.length >= Self.widestLAN ? $0.subnet : CIDR(around: $0.address, length: Self.usualLAN)
-        }
-        let machines = RangeSet(own + (self.ownAddresses + self.machines).map { CIDR($0) })
-        return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
-            .flatMap { $0.subtracting(machines.intersection($0)) }
-    }
-
-    /// While kube-proxy has no rule for a ClusterIP, as after `nft flush ruleset`, a worker's packets for it would follow the default
-    /// route. These are routed into the device instead, and dropped. Their neighbours in the range may be machines of the site.
-    var defaultRoutedClusterIPs: [IPAddress] {
-        guard self.input.isWorker, self.datagramSource != nil else { return [] }
-        let services = RangeSet(self.serviceRanges)
-        let routed: [CIDR] = self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range)
-        let taken = RangeSet(routed + self.input.links.addresses.map { CIDR($0) })
-        return self.input.assignment.clusterIPs.filter { services.contains($0) && !taken.contains($0) }
-    }
 
     // MARK: Without a route
 

@@ -30,7 +30,8 @@ struct RoutingPlan: Sendable {
             Route.mainTable: list.ranges(.nodeCIDR),
             plan.tables.allPorts: list.ranges(.nodeCIDR) + list.ranges(.wholeNodes),
             plan.tables.admittedPorts: list.ways.partial.map { CIDR($0) },
-            plan.tables.listedPorts: (list.ranges(.routers) + lanHosts + announced).withoutDuplicates(),
+            plan.tables.listedPorts: (list.ranges(.routers) + lanHosts + announced + plan.rangesClosedToPods)
+                .withoutDuplicates(),
             plan.tables.lastResort: plan.needsLastResort ? [plan.family.everything] : [],
         ]
         return tables.filter { !$0.value.isEmpty }
@@ -57,9 +58,10 @@ struct RoutingPlan: Sendable {
 
     /// See `RuleList.datagrams` and `RuleList.clusterIPs`.
     private static func routesWithDefaultSource(_ plan: NodePlan, _ list: TunnelList) -> [Route] {
-        guard let source = plan.datagramSource else { return [] }
-        let clusterIPs: [CIDR] = plan.defaultRoutedClusterIPs.map { CIDR($0) }
-        return (list.carriedLANHosts.flatMap(\.entry.ranges) + clusterIPs).withoutDuplicates().map {
+        let lanHosts: [CIDR] = plan.datagramSource == nil ? [] : list.carriedLANHosts.flatMap(\.entry.ranges)
+        // The default route may come before the daemon has seen it, as at boot.
+        let source: IPAddress = plan.datagramSource ?? plan.source
+        return (lanHosts + plan.closedClusterIPs.map { CIDR($0) }).withoutDuplicates().map {
             Route(destination: $0, table: plan.tables.datagrams, metric: NodeRouteTables.metric, source: source)
         }
     }

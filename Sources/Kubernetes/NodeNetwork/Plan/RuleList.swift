@@ -97,11 +97,12 @@ struct RuleList {
     }
 
     /// The routes have the default route's source, so a program's connection to a Service is as it would be without them. The same
-    /// table has the LAN hosts, but only for datagrams.
+    /// table has the LAN hosts and the route of last resort, which these rules must not take.
     private var clusterIPs: [RoutingRule] {
-        let addresses = RangeSet(self.plan.defaultRoutedClusterIPs.map { CIDR($0) })
-        let lanHosts: [CIDR] = self.plan.assignment.lanHosts.map(\.range)
-        return self.plan.input.assignment.serviceRanges.flatMap { $0.subtracting(lanHosts) }.filter(addresses.overlaps).map {
+        let addresses = RangeSet(self.plan.closedClusterIPs.map { CIDR($0) })
+        let routed = RangeSet(self.plan.routedAmongServices)
+        let ranges: [CIDR] = self.plan.input.assignment.serviceRanges.flatMap { $0.subtracting(routed.intersection($0)) }
+        return ranges.filter(addresses.overlaps).prefix(Self.particularRuleLimit).map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.datagrams), destination: $0)
         }
     }
@@ -254,8 +255,17 @@ struct RuleList {
         rules += self.list.ways.programs.inOrder.flatMap { self.ownWays(to: CIDR($0.node)) }
         rules += self.inUse(self.tables.allPorts).map { RoutingRule(priority: self.priorities.lookups, action: $0) }
         let admitted: [RoutingRule] = self.inUse(self.tables.admittedPorts).flatMap(self.forwardedPorts)
-        let calls: [RoutingRule] = self.forwardedLANHosts + admitted + self.ciliumsQuestions
+        // A pod's caller may have an address among the ClusterIPs too.
+        let calls: [RoutingRule] = self.serviceRanges + self.forwardedLANHosts + admitted + self.ciliumsQuestions
         return rules + (calls.isEmpty ? [] : self.ownWays(to: nil) + calls)
+    }
+
+    private var serviceRanges: [RoutingRule] {
+        let lookUp = RoutingRule.Action.lookUp(table: self.tables.listedPorts)
+        let services: ArraySlice<CIDR> = self.plan.rangesClosedToPods.prefix(Self.particularRuleLimit)
+        return self.plan.podsBehindKubeProxy.flatMap { pods in
+            services.map { RoutingRule(priority: self.priorities.lookups, action: lookUp, source: pods, destination: $0) }
+        }
     }
 
     /// A neighbour that routes through this machine keeps its way. So do the answers of a pod or a container, because a Node may call

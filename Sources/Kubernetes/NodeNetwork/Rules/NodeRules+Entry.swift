@@ -46,7 +46,7 @@ extension NodeRules {
     /// it comes. This follows kube-proxy's filter, which rejects one for a Service without endpoints.
     private mutating func addUnservedClusterIPs() {
         let rules: [Ruleset.Rule] = self.each { family in
-            guard let services = family.services, !family.plan.defaultRoutedClusterIPs.isEmpty else { return [] }
+            guard self.input.isWorker, let services = family.services else { return [] }
             return [[.outputInterface(self.device), .destination(in: services), .destinationOutside(family.listed), .drop]]
         }
         if !rules.isEmpty { self.add(.init("unserved_services", .filter, .postrouting, priority: 20, rules)) }
