@@ -306,7 +306,12 @@ def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_r
     put_service(world, "dns", "10.96.0.10")
     put_service(world, "db", "10.103.4.4")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
-    wait_for("w1 knows them", lambda: "from 10.42.1.0/24 to 10.103.4.4" in run("w1", "ip rule"))
+    wait_for("w1 knows them", lambda: "10.103.4.4" in run("w1", "ip route show table all"))
+    wait_for("w1 knows its pods", lambda: "from 10.42.1.0/24" in run("w1", "ip rule"))
+    rules = run("w1", "ip rule")
+    put_service(world, "new", "10.110.0.7")
+    wait_for("w1 knows a new one", lambda: "10.110.0.7" in run("w1", "ip route show table all"))
+    assert run("w1", "ip rule") == rules, "a change of the rules loses packets"
 
     def leaves(place, address):
         left = count_packets("home", "prerouting", f"ip daddr {address}")

@@ -1,6 +1,7 @@
 import Addresses
 import Netlink
 import Settings
+import Support
 
 /// While kube-proxy has no rule for a ClusterIP, as after `nft flush ruleset`, a worker's packets for it would follow the default
 /// route. They are routed into the device instead, and dropped.
@@ -8,7 +9,8 @@ extension NodePlan {
     /// Prefix lengths of IPv4.
     private static let usualLAN = 24
     private static let widestLAN = 16
-    private static let widestServiceCIDR = 12
+    /// Of the widest Service CIDR that is usual, as of kubeadm's 10.96.0.0/12.
+    private static let serviceHostBits = 20
 
     /// Without the Nodes and this machine's subnets: kubeadm's 10.96.0.0/12 overlaps many a LAN. A netmask such as /8 says nothing
     /// about where machines are.
@@ -46,6 +48,16 @@ extension NodePlan {
         return self.serviceRanges.flatMap { $0.subtracting(taken.intersection($0)) }
     }
 
+    /// The destinations of the routing rules. They stay as Services come and go, because a change of the rules loses packets.
+    func serviceBlocks(without others: [CIDR]) -> [CIDR] {
+        let ranges: [CIDR] = self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
+        return ranges.map { Self.serviceBlock(around: $0.network) }.withoutDuplicates().flatMap { $0.subtracting(others) }
+    }
+
+    private static func serviceBlock(around address: IPAddress) -> CIDR {
+        CIDR(around: address, length: CIDR(address).length - Self.serviceHostBits)
+    }
+
     /// Without those of interfaces such as kube-ipvs0, which are ClusterIPs.
     private var machineAddresses: Set<MachineNetworks.Address> {
         self.facts.addresses.filter { !KnownInterface.leadsToPods(self.facts.interfaceNames[$0.interface] ?? "") }
@@ -55,7 +67,7 @@ extension NodePlan {
     /// Service CIDR such as kubeadm's.
     private var sitesAmongServices: [CIDR] {
         self.facts.addresses.filter { !$0.address.isIPv6 && self.leadsToMachines($0.interface) }.compactMap { own in
-            let block = CIDR(around: own.address, length: Self.widestServiceCIDR)
+            let block = Self.serviceBlock(around: own.address)
             let services: [CIDR] = self.input.assignment.serviceRanges.filter(block.overlaps)
             return services.count > 1 || services.contains { $0.contains(own.address) } ? block : nil
         }

@@ -99,10 +99,12 @@ struct RuleList {
     /// The routes have the default route's source, so a program's connection to a Service is as it would be without them. The same
     /// table has the LAN hosts and the route of last resort, which these rules must not take.
     private var clusterIPs: [RoutingRule] {
-        let addresses = RangeSet(self.plan.closedClusterIPs.map { CIDR($0) })
-        let routed = RangeSet(self.plan.routedAmongServices)
-        let ranges: [CIDR] = self.plan.input.assignment.serviceRanges.flatMap { $0.subtracting(routed.intersection($0)) }
-        return ranges.filter(addresses.overlaps).prefix(Self.particularRuleLimit).map {
+        let routed: [CIDR] = self.plan.routedAmongServices
+        let ranges: [CIDR] =
+            self.plan.needsLastResort
+            ? self.plan.serviceRanges.flatMap { $0.subtracting(routed) }
+            : self.plan.serviceBlocks(without: self.plan.assignment.lanHosts.map(\.range))
+        return ranges.prefix(Self.particularRuleLimit).map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.datagrams), destination: $0)
         }
     }
@@ -262,7 +264,9 @@ struct RuleList {
 
     private var serviceRanges: [RoutingRule] {
         let lookUp = RoutingRule.Action.lookUp(table: self.tables.listedPorts)
-        let services: ArraySlice<CIDR> = self.plan.rangesClosedToPods.prefix(Self.particularRuleLimit)
+        let announced: [CIDR] = self.list.announced.keys.map { CIDR($0) }.sorted(by: CIDR.precedes)
+        let others: [CIDR] = self.plan.assignment.lanHosts.map(\.range) + self.list.ranges(.routers) + announced
+        let services: ArraySlice<CIDR> = self.plan.serviceBlocks(without: others).prefix(Self.particularRuleLimit)
         return self.plan.podsBehindKubeProxy.flatMap { pods in
             services.map { RoutingRule(priority: self.priorities.lookups, action: lookUp, source: pods, destination: $0) }
         }
