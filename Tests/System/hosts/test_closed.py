@@ -340,6 +340,16 @@ def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_r
     assert_closed()
 
 
+def test_lan_hosts_near_the_cluster_ips_open_none(world):
+    rent_a_controller(world)
+    put_service(world, "db", "10.43.200.7")
+    hosts = ["10.32.1.5", "10.33.2.6", "10.34.7.20", "10.35.0.9", "10.36.3.3"]
+    world.set_settings(json.dumps({"kubernetes": {"lan_hosts": [{"address": host, "ports": [5432]} for host in hosts]}}))
+    wait_for("w1 knows all", lambda: all(known in run("w1", "ip route show table all") for known in (*hosts, "10.43.200.7")))
+    wait_for("the ClusterIP is closed", lambda: "gotunnel0" in run("w1", "ip route get 10.43.200.7"))
+    assert "eth0" in run("w1", "ip route get 10.32.1.5 ipproto tcp dport 22")
+
+
 def test_the_machine_calls_a_service_from_the_address_that_it_always_had(world):
     rent_a_controller(world)
     put_service(world, "nas", "10.96.0.20")

@@ -38,7 +38,7 @@ def test_workers_without_ipv4_reach_services_and_each_other(world):
 
     run("w1", "ip address add 192.0.1.7/24 dev eth0", "ip route add default via 192.0.1.1 metric 20100")
     connect("c1", "192.0.1.7", PORT).close()
-    world.wait("the route of last resort is gone", lambda: "17003" not in run("w1", "ip route show table all", "ip rule"))
+    world.wait("the route of last resort is gone", lambda: "default" not in run("w1", "ip route show table 17003"))
 
 
 def test_workers_behind_two_nats_meet_by_ipv6_once_join_has_opened_the_port(world):

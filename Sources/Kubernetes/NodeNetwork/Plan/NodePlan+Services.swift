@@ -31,7 +31,9 @@ extension NodePlan {
     }
 
     /// The addresses in the ranges to which a worker has another way than the default route.
-    var routedAmongServices: [CIDR] { self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range) }
+    private var routedAmongServices: [CIDR] {
+        self.facts.specificRoutes.map(\.destination) + self.assignment.lanHosts.map(\.range)
+    }
 
     /// These are closed for every sender. The machine may have used their neighbours in the range before it joined.
     var closedClusterIPs: [IPAddress] {
@@ -51,7 +53,8 @@ extension NodePlan {
     /// The destinations of the routing rules. They stay as Services come and go, because a change of the rules loses packets.
     func serviceBlocks(without others: [CIDR]) -> [CIDR] {
         let ranges: [CIDR] = self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }
-        return ranges.map { Self.serviceBlock(around: $0.network) }.withoutDuplicates().flatMap { $0.subtracting(others) }
+        let blocks: [CIDR] = ranges.map { Self.serviceBlock(around: $0.network) }.withoutDuplicates()
+        return blocks.flatMap { $0.subtracting(others) }.filter(RangeSet(ranges).overlaps)
     }
 
     private static func serviceBlock(around address: IPAddress) -> CIDR {

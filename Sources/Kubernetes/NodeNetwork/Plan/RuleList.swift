@@ -99,11 +99,8 @@ struct RuleList {
     /// The routes have the default route's source, so a program's connection to a Service is as it would be without them. The same
     /// table has the LAN hosts and the route of last resort, which these rules must not take.
     private var clusterIPs: [RoutingRule] {
-        let routed: [CIDR] = self.plan.routedAmongServices
-        let ranges: [CIDR] =
-            self.plan.needsLastResort
-            ? self.plan.serviceRanges.flatMap { $0.subtracting(routed) }
-            : self.plan.serviceBlocks(without: self.plan.assignment.lanHosts.map(\.range))
+        guard !self.plan.needsLastResort else { return [] }
+        let ranges: [CIDR] = self.plan.serviceBlocks(without: self.plan.assignment.lanHosts.map(\.range))
         return ranges.prefix(Self.particularRuleLimit).map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.datagrams), destination: $0)
         }
