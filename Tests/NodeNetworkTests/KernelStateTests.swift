@@ -73,11 +73,12 @@ import TunnelWire
     @Test(arguments: [Example.plainWorker, .crowdedWorker, .dualStackWorker]) func aLinkSkipsEveryTable(example: Example) throws {
         let state = example.machine.state
         for case let rules? in [state.ipv4.routing.rules, state.ipv6?.routing.rules] {
-            let forLinks = rules.filter { $0.mark == state.input.linkMark }
-            for lookup in rules where lookup.table != nil {
-                let isSkipped = forLinks.contains { exemption in
-                    guard case .goto(let target) = exemption.action else { return exemption.priority < lookup.priority }
-                    return exemption.priority < lookup.priority && lookup.priority < target
+            for (index, lookup) in rules.enumerated() where lookup.table != nil {
+                // Rules of one priority apply in the order of the list.
+                let earlier = rules[..<index].filter { $0.mark == state.input.linkMark && $0.priority <= lookup.priority }
+                let isSkipped = earlier.contains { exemption in
+                    guard case .goto(let target) = exemption.action else { return true }
+                    return lookup.priority < target
                 }
                 #expect(isSkipped, "\(lookup.text)")
             }

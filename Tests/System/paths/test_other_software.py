@@ -57,7 +57,7 @@ def test_a_lookup_that_bypasses_netfilter_leads_to_a_public_controller(world):
     assert [device(f"ipproto tcp dport {port}") for port in (6443, 10250, 9100)] == 3 * ["gotunnel0"]
     assert ask("pod", C1, SSH_PORT) == "c1 198.51.100.11"
     # The order matters, also after another program has removed a rule.
-    run("w1", f"ip rule delete priority 92 from {world.node('w1')}")
+    run("w1", f"ip rule delete priority 91 from {world.node('w1')}")
     wait_for("the rule is back", lambda: sorted(run("w1", "ip rule").splitlines()) == sorted(rules.splitlines()))
     assert run("w1", "ip rule").splitlines()[-16:] == rules.splitlines()[-16:]
 

@@ -167,8 +167,9 @@ package struct NodeKernel: Sendable {
                 route.message(RTM_NEWROUTE, flags: NLM_F_CREATE | NLM_F_REPLACE), to: "add a route to \(route.destination)")
         }
         let ownRules: [RoutingRule] = try RoutingRule.all(family).filter { rule in
-            // The usual priority may have rules for an earlier route_table.
-            let hasUsualPriority: Bool = rule.isProtected && rule.priority == RulePriorities().lookups
+            // The usual priorities may have rules for an earlier route_table.
+            let usual = RulePriorities()
+            let hasUsualPriority: Bool = rule.isProtected && [usual.exemptions, usual.lookups].contains(rule.priority)
             return hasUsualPriority || RulePriorities.isOwn(rule, tables: tables)
         }
         try RoutingRule.replace(ownRules, with: rules)

@@ -7,10 +7,10 @@ import Support
 ///
 ///     91: fwmark 0x1002 goto 93
 ///     91: to 198.19.0.7 goto 93
-///     92: to 198.19.0.0/16 lookup 17002
-///     92: from 198.19.0.7 lookup 17002
-///     92: fwmark 0x1001/0xffffbfff lookup 17002
-///     92: iif lo ipproto udp dport 8472 lookup 17002  and so for the other overlays
+///     91: to 198.19.0.0/16 lookup 17002
+///     91: from 198.19.0.7 lookup 17002
+///     91: fwmark 0x1001/0xffffbfff lookup 17002
+///     91: iif lo ipproto udp dport 8472 lookup 17002  and so for the other overlays
 ///     92: to 203.0.113.11 ipproto tcp dport 22 goto 93
 ///     92: from 0.0.0.0 dport 53 goto 93
 ///     92: from 0.0.0.0 ipproto tcp lookup 17002       and so for the other protocols
@@ -56,7 +56,11 @@ struct RuleList {
         }
         if self.plan.input.isWorker {
             lookups += self.decided(self.tables.allPorts) + self.decided(self.tables.admittedPorts)
-            lookups += self.overlays + self.clusterIPs + self.programs + self.undecided + self.datagrams + self.forwarded
+            lookups += self.overlays
+            // The rules of a priority are rewritten together, and not at once. These seldom change, and meanwhile keep all that has
+            // the node address or the mark in the tunnel.
+            for index in lookups.indices { lookups[index].priority = self.priorities.exemptions }
+            lookups += self.clusterIPs + self.programs + self.undecided + self.datagrams + self.forwarded
         }
         return self.exemptions + lookups + [RoutingRule(priority: self.priorities.end, action: .nothing)] + self.lastResort
     }
