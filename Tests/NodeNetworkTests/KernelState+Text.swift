@@ -42,7 +42,7 @@ extension RoutingRule {
             self.destination.map { "to \($0)" },
             self.mask == 0 ? nil : "fwmark \(hex(self.mark))/\(hex(self.mask))", self.inputInterface.map { "iif \($0)" },
             self.transport.map { "\($0)" }, self.sourcePorts.map { "sport \(span($0))" },
-            self.destinationPorts.map { "dport \(span($0))" }, action,
+            self.destinationPorts.map { "dport \(span($0))" }, action, self.ignoresDefaultRoute ? "suppress_prefixlength 0" : nil,
         ]
         return words.compactMap(\.self).joined(separator: " ")
     }

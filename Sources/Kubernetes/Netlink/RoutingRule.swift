@@ -27,6 +27,8 @@ package struct RoutingRule: Hashable, Sendable {
     package var destinationPorts: ClosedRange<Int>?
     /// `lo` stands for the machine's own packets.
     package var inputInterface: String?
+    /// Whether the lookup passes over the table's default route: `suppress_prefixlength 0`.
+    package var ignoresDefaultRoute: Bool = false
     /// Whether the rule matches the packets that its selectors do not: `not`.
     package var isInverted: Bool = false
     /// Whether it has the protocol `kernel`, which new rules get for the same reason as a `Route`.
@@ -77,6 +79,7 @@ package struct RoutingRule: Hashable, Sendable {
             attributes.append(.init(attribute, [UInt8].host(UInt16(ports.lowerBound)) + .host(UInt16(ports.upperBound))))
         }
         if let inputInterface { attributes.append(.init(FRA_IIFNAME, .text(inputInterface))) }
+        if self.ignoresDefaultRoute { attributes.append(.init(FRA_SUPPRESS_PREFIXLEN, .host(UInt32(0)))) }
         // In a deletion, it keeps the kernel from taking another program's rule for this one.
         if self.isProtected { attributes.append(.init(FRA_PROTOCOL, [UInt8(RTPROT_KERNEL)])) }
         let header: [UInt8] = [
@@ -129,6 +132,7 @@ package struct RoutingRule: Hashable, Sendable {
             isInverted: body.dropFirst(8).integer(CInt.self) & FIB_RULE_INVERT != 0,
             isProtected: attributes[FRA_PROTOCOL]?.first == UInt8(RTPROT_KERNEL))
         rule.inputInterface = attributes[FRA_IIFNAME]?.text
+        rule.ignoresDefaultRoute = attributes[FRA_SUPPRESS_PREFIXLEN]?.integer(UInt32.self) == 0
         return rule
     }
 }

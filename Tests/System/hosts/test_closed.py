@@ -340,6 +340,19 @@ def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_r
     assert_closed()
 
 
+def test_cluster_ips_stay_closed_and_their_neighbours_open_beside_the_route_of_last_resort(world):
+    rent_a_controller(world)
+    put_service(world, "db", "10.96.0.25")
+    default_route = run("w1", "ip route show default")
+    run("w1", f"ip route add {C1} via 192.168.1.1", "ip route delete default")
+    wait_for("w1 knows it", lambda: "10.96.0.25" in run("w1", "ip route show table all"))
+    wait_for("w1 has the last rule", lambda: "169.254.1.1" in run("w1", "ip rule"))
+    world.children.kill("w1")
+    run("w1", f"ip route add {default_route}")
+    assert "gotunnel0" in run("w1", "ip route get 10.96.0.25")
+    assert "eth0" in run("w1", "ip route get 10.96.0.26")
+
+
 def test_lan_hosts_near_the_cluster_ips_open_none(world):
     rent_a_controller(world)
     put_service(world, "db", "10.43.200.7")

@@ -103,10 +103,12 @@ struct RuleList {
     /// The routes have the default route's source, so a program's connection to a Service is as it would be without them. The same
     /// table has the LAN hosts and the route of last resort, which these rules must not take.
     private var clusterIPs: [RoutingRule] {
-        guard !self.plan.needsLastResort else { return [] }
+        let lookUp = RoutingRule.Action.lookUp(table: self.tables.datagrams)
         let ranges: [CIDR] = self.plan.serviceBlocks(without: self.plan.assignment.lanHosts.map(\.range))
-        return ranges.prefix(Self.particularRuleLimit).map {
-            RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.datagrams), destination: $0)
+        return ranges.prefix(Self.particularRuleLimit).map { range in
+            var rule = RoutingRule(priority: self.priorities.lookups, action: lookUp, destination: range)
+            rule.ignoresDefaultRoute = true
+            return rule
         }
     }
 
