@@ -57,9 +57,8 @@ package struct KernelRules: RuleInstaller {
             lackedRouting = try self.routing.install(ruleset.sets, of: owner)
         }
         if isNew || before?.listing != found {
-            try Nftables.install(ruleset)
             // If a packet is counted before this listing, so is the next one.
-            listing = try Nftables.listing(of: ruleset)
+            listing = try Nftables.install(ruleset)
         }
         self.installed[ruleset.table] = Installed(ruleset: ruleset, listing: listing, generation: generation)
         if let sample = ruleset.sets.lazy.compactMap(\.destinations.first).first { try self.routing.verify(sample.network) }

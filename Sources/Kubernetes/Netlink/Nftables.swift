@@ -18,8 +18,20 @@ package enum Nftables {
 
     /// Reading larger sets at every check would be too expensive.
     private static let largestListedSet = 64
+    private static let installAttempts = 3
 
-    package static func install(_ ruleset: Ruleset) throws(KernelError) {
+    /// Returns what the kernel then has, to compare later listings with. Another program may flush the table just before it is
+    /// listed, and its absence must not count as right from then on.
+    package static func install(_ ruleset: Ruleset) throws(KernelError) -> Listing {
+        for _ in 0..<Self.installAttempts {
+            try Self.replace(ruleset)
+            let listing: Listing = try Self.listing(of: ruleset)
+            if !listing.rules.isEmpty || ruleset.chains.allSatisfy(\.rules.isEmpty) { return listing }
+        }
+        throw KernelError("another program keeps removing the nftables table \(ruleset.table)")
+    }
+
+    private static func replace(_ ruleset: Ruleset) throws(KernelError) {
         // Closing a socket waits until the kernel has freed what was deleted, so the transactions share one.
         let socket = try NetlinkSocket(NETLINK_NETFILTER)
         let hasRules: Bool = try Self.hasRules(in: ruleset.table, socket)

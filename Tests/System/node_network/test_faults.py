@@ -127,15 +127,29 @@ def test_what_another_program_removes_comes_back(site, host, damage):
 
 
 @pytest.mark.needs("cc")
-def test_a_server_that_is_stopped_finishes_replacing_its_table(hosts):
+def slow_down_a_replacement(hosts, *defines):
+    """Returns the file that goes when c1 pauses."""
     library, trigger = hosts.directory / "slow-nftables.so", hosts.directory / "slow"
-    commands.run("cc", "-shared", "-fPIC", f'-DTRIGGER="{trigger}"', "-o", library, ROOT / "Tests/System/support/slow-nftables.c")
+    commands.run("cc", "-shared", "-fPIC", f'-DTRIGGER="{trigger}"', *defines, "-o", library,
+                 ROOT / "Tests/System/support/slow-nftables.c")
     hosts.start("c1", launcher=["env", f"LD_PRELOAD={library}"])
     for host in ("c2", "c3", "w1"):
         hosts.start(host)
     hosts.wait_for_path("c1", "w1")
     trigger.touch()
     run("c1", "nft add rule inet gotunnel_nodes refuse counter")
+    return trigger
+
+
+def test_a_table_that_is_flushed_right_after_its_replacement_comes_back(hosts):
+    trigger = slow_down_a_replacement(hosts, "-DAT_THE_END")
+    hosts.wait("c1 has replaced its table", lambda: not trigger.exists())
+    run("c1", "nft flush ruleset")
+    hosts.wait("the table is back", lambda: "table inet gotunnel_nodes" in run("c1", "nft list tables"))
+
+
+def test_a_server_that_is_stopped_finishes_replacing_its_table(hosts):
+    slow_down_a_replacement(hosts)
     hosts.wait("c1 replaces its table", lambda: "gotunnel_nodes_next" in run("c1", "nft list tables"))
     assert hosts.children.stop("c1") == 0
     assert "gotunnel_nodes_next" not in run("c1", "nft list tables")

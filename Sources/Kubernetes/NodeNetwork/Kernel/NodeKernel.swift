@@ -29,9 +29,8 @@ package struct NodeKernel: Sendable {
     @discardableResult
     mutating func enforce(_ ruleset: Ruleset) throws(KernelError) -> Bool {
         if let installed, installed.ruleset == ruleset, try Nftables.listing(of: ruleset) == installed.listing { return false }
-        try Nftables.install(ruleset)
+        self.installed = (ruleset, try Nftables.install(ruleset))
         self.replacements += 1
-        self.installed = (ruleset, try Nftables.listing(of: ruleset))
         return true
     }
 
