@@ -18,8 +18,10 @@ extension RoutingRule {
             // With NLM_F_EXCL, the kernel would take a rule for a duplicate of any that has more selectors.
             try socket.change(rule.message(RTM_NEWRULE, flags: NLM_F_CREATE), to: "add a routing rule")
         }
-        for rule in changed.flatMap({ old[$0] ?? [] }) {
-            try socket.change(rule.message(RTM_DELRULE), to: "remove a routing rule", unless: ENOENT)
-        }
+        // The rest of a half-deleted list is wrong, so one system call deletes all, which even SIGKILL does not interrupt.
+        let deletions: [NetlinkMessage] = changed.flatMap { old[$0] ?? [] }.map { $0.message(RTM_DELRULE) }
+        guard !deletions.isEmpty else { return }
+        let codes: [CInt] = try socket.exchange(deletions).compactMap(\.code)
+        if let code = codes.first(where: { $0 != 0 && $0 != ENOENT }) { throw KernelError("remove a routing rule", errno: code) }
     }
 }
