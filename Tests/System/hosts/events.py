@@ -241,7 +241,8 @@ class Events:
         else:
             run(name, "tc qdisc add dev eth0 root pfifo limit 0")
             yield
-            run(name, "tc qdisc delete dev eth0 root")
+            # Packets from before the protection may still wait for an answer to ARP. A real boot has none.
+            run(name, "ip neighbour flush dev eth0", "tc qdisc delete dev eth0 root")
 
     def flush_the_rulesets(self):
         """A running daemon restores its table within an instant, so they are also flushed without."""
