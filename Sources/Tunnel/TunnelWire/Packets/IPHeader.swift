@@ -1,5 +1,12 @@
 /// The header of either family. Lengths are in bytes.
 package enum IPHeader: Equatable {
+    package struct Fragment: Equatable {
+        /// The identification that all fragments of a datagram share.
+        package let datagram: UInt32
+        /// Only the first has the ports.
+        package let isFirst: Bool
+    }
+
     case ipv4(IPv4Header)
     case ipv6(IPv6Header)
 
@@ -72,12 +79,15 @@ package enum IPHeader: Equatable {
         }
     }
 
-    var isFragment: Bool {
+    /// Nil if the datagram is whole.
+    package var fragment: Fragment? {
         switch self {
-        case .ipv4(let header): header.isFragment
-        case .ipv6(let header): header.isFragment
+        case .ipv4(let header): header.fragment
+        case .ipv6(let header): header.fragment
         }
     }
+
+    var isFragment: Bool { self.fragment != nil }
 
     /// Whether a whole datagram of that protocol follows.
     package func carries(_ transport: IPProtocol) -> Bool { self.transport == transport && !self.isFragment }

@@ -55,5 +55,8 @@ package struct IPv4Header: Equatable {
         bytes.storeBytes(of: checksum.complete.bigEndian, toByteOffset: offset + Self.checksumOffset, as: UInt16.self)
     }
 
-    var isFragment: Bool { self.flagsAndFragmentOffset & 0x3fff != 0 }
+    var fragment: IPHeader.Fragment? {
+        guard self.flagsAndFragmentOffset & 0x3fff != 0 else { return nil }
+        return IPHeader.Fragment(datagram: UInt32(self.identification), isFirst: self.flagsAndFragmentOffset & 0x1fff == 0)
+    }
 }

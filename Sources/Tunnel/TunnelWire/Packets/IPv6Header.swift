@@ -16,7 +16,7 @@ package struct IPv6Header: Equatable {
     private(set) var headerLength: Int = Self.length
     /// What follows those. In any fragment but the first, it is only the sender's word.
     private(set) var transport: IPProtocol
-    private(set) var isFragment: Bool = false
+    private(set) var fragment: IPHeader.Fragment?
 
     package init(_ transport: IPProtocol, from source: IPv6Address, to destination: IPv6Address, totalLength: Int) {
         self.nextHeader = transport
@@ -52,9 +52,10 @@ package struct IPv6Header: Equatable {
             let furtherUnits = Int(fields.read(UInt8.self))
             self.headerLength += Self.extensionUnit * (kind == .fragment ? 1 : 1 + furtherUnits)
             guard kind == .fragment else { continue }
-            guard !self.isFragment else { return false }
-            self.isFragment = true
-            if fields.read(UInt16.self) >> 3 != 0 { return true }
+            guard self.fragment == nil else { return false }
+            let isFirst: Bool = fields.read(UInt16.self) >> 3 == 0
+            self.fragment = IPHeader.Fragment(datagram: fields.read(), isFirst: isFirst)
+            if !isFirst { return true }
         }
         return self.transport != .routing && (count == 0 || offset + self.headerLength < bytes.count)
     }
