@@ -217,9 +217,10 @@ package final class NodeDevice: Sendable {
             await self.check()
         }
         self.state.withLock { $0.phase = .released }
-        if let descriptor = await self.packets.stopReading() { TUN.detach(descriptor) }
-        // A check may be replacing the table. Cut short, it would leave the stand-in in its place.
+        // A running check has to finish, and with the carrier. Cut short, it would leave the table's stand-in. Without a carrier, it
+        // would get no nexthop, and the IPv6 routes that it then adds would hide the fallback route for good.
         await self.checks.run {}
+        if let descriptor = await self.packets.stopReading() { TUN.detach(descriptor) }
     }
 
     /// - Parameter limit: in seconds. It bounds the last write, and not the wait for a running check.

@@ -9,12 +9,13 @@ from contextlib import suppress
 import pytest
 from tunnelkit import commands
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import CLOSED_PORT, KUBELET_PORT, ask, connect, kernel_state, run, transfer_from
+from tunnelkit.hosts import CLOSED_PORT, KUBELET_PORT, ask, connect, has_route, kernel_state, run, transfer_from
 from tunnelkit.processes import anonymous_memory_bytes
 
 from support import ROOT
+from support.processes import new_world
 
-from .world import LAN, ORDINARY, SERVERS
+from .world import LAN, ORDINARY, SERVERS, DualStackWorld
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "tc")]
 
@@ -127,7 +128,7 @@ def test_what_another_program_removes_comes_back(site, host, damage):
 
 
 @pytest.mark.needs("cc")
-def slow_down_a_replacement(hosts, *defines):
+def slow_down_a_replacement(hosts, *defines, cause="nft add rule inet gotunnel_nodes refuse counter"):
     """Returns the file that goes when c1 pauses."""
     library, trigger = hosts.directory / "slow-nftables.so", hosts.directory / "slow"
     commands.run("cc", "-shared", "-fPIC", f'-DTRIGGER="{trigger}"', *defines, "-o", library,
@@ -136,8 +137,9 @@ def slow_down_a_replacement(hosts, *defines):
     for host in ("c2", "c3", "w1"):
         hosts.start(host)
     hosts.wait_for_path("c1", "w1")
+    hosts.wait("c1 falls back to c2", lambda: has_route("c1", f"via {LAN['c2']}"))
     trigger.touch()
-    run("c1", "nft add rule inet gotunnel_nodes refuse counter")
+    run("c1", cause)
     return trigger
 
 
@@ -153,6 +155,14 @@ def test_a_server_that_is_stopped_finishes_replacing_its_table(hosts):
     hosts.wait("c1 replaces its table", lambda: "gotunnel_nodes_next" in run("c1", "nft list tables"))
     assert hosts.children.stop("c1") == 0
     assert "gotunnel_nodes_next" not in run("c1", "nft list tables")
+
+
+def test_a_server_that_is_stopped_while_it_adds_routes_leaves_its_fallback_usable(programs):
+    with new_world(programs, DualStackWorld) as hosts:
+        trigger = slow_down_a_replacement(hosts, cause="ip address add 192.168.77.1/24 dev eth0")
+        hosts.wait("c1 replaces its table", lambda: not trigger.exists())
+        assert hosts.children.stop("c1") == 0
+        hosts.wait_for_path("c1", "w1")
 
 
 @pytest.mark.load
