@@ -39,16 +39,6 @@ import TunnelWire
         #expect(device.runs == [[packets[1]], [packets[0]]])
     }
 
-    @Test func aNodeWithoutALinkIsAnsweredThroughTheServerThatHasSpokenForIt() {
-        let servers = [Recorder(), Recorder(), Recorder()]
-        let worker = WorkerSwitch(device: Recorder())
-        (worker.address, worker.carriers, worker.nonWorkers) = (1, servers.map { ($0, []) }, [2])
-        for server in servers {
-            worker.receive([packet(from: 2, to: 1)], through: server)
-            #expect(worker.link(for: packet(to: 2)) === server)
-        }
-    }
-
     @Test func aServerThatCannotReachANodeComesLastForIt() throws {
         let servers = [Recorder(), Recorder()]
         let worker = WorkerSwitch(device: Recorder())

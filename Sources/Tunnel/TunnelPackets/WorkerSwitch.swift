@@ -43,9 +43,7 @@ package final class WorkerSwitch {
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
     package var carriers: [(link: any PacketLink, own: [NodeAddress])] = []
     /// The Nodes that are not workers.
-    package var nonWorkers: Set<NodeAddress> = [] {
-        didSet { self.returnLinks = self.returnLinks.filter { self.nonWorkers.contains($0.key) } }
-    }
+    package var nonWorkers: Set<NodeAddress> = []
     /// The keys are the other workers' addresses.
     package var directLinks: [NodeAddress: DirectRoute] = [:]
     package let gateways = LANGateways()
@@ -57,15 +55,18 @@ package final class WorkerSwitch {
     package var monitor: ((Packet) -> Void)?
     private var traffic: [NodeAddress: Traffic] = [:]
     private var deadEnds = DeadEnds()
-    /// The link by which each of `nonWorkers` was last heard. A controller that forwards for a Node admits only the UDP replies to
-    /// calls that it has seen itself.
-    private var returnLinks: [NodeAddress: ObjectIdentifier] = [:]
+    /// For the calls of `nonWorkers`.
+    private var returnLinks: ReturnLinks
     private var heldSince: Instant?
     private var nextHold: Instant = .distantPast
     private var held = HeldPackets()
     private let device: any PacketSink
 
-    package init(device: any PacketSink) { self.device = device }
+    /// - Parameter overlayPorts: the UDP ports of the CNIs' overlays.
+    package init(device: any PacketSink, overlayPorts: [Int] = []) {
+        self.device = device
+        self.returnLinks = ReturnLinks(overlayPorts: overlayPorts)
+    }
 
     /// By address, since the last call; not that of the linked servers' machines.
     package func takeTraffic() -> [NodeAddress: Traffic] { self.traffic.takeAll() }
@@ -88,16 +89,28 @@ package final class WorkerSwitch {
             guard let node = first.destination.node(among: self.ipv6InternalIPs) else {
                 return PacketMetrics.shared.dropped(.noRoute, run.count)
             }
-            let (choice, hasFailedOver): (LinkChoice, Bool) = self.choice(for: first, to: node)
-            self.count(run, for: node) { traffic, bytes in
-                traffic.sentBytes += bytes
-                if hasFailedOver { traffic.hasFailedOver = true }
+            guard self.nonWorkers.contains(node) else { return self.send(run, to: node, isLast: isLast) }
+            var rest: ArraySlice<Packet> = run
+            while let next = rest.first {
+                let returnLink: ObjectIdentifier? = self.returnLinks.link(for: next)
+                let end: Int = rest.dropFirst().firstIndex { self.returnLinks.link(for: $0) != returnLink } ?? rest.endIndex
+                self.send(rest[..<end], to: node, returnLink: returnLink, isLast: isLast && end == rest.endIndex)
+                rest = rest[end...]
             }
-            choice.send(run, isLast: isLast)
         }
     }
 
-    /// The link that the packet would take now.
+    private func send(_ run: ArraySlice<Packet>, to node: NodeAddress, returnLink: ObjectIdentifier? = nil, isLast: Bool) {
+        guard let first = run.first else { return }
+        let (choice, hasFailedOver): (LinkChoice, Bool) = self.choice(for: first, to: node, returnLink: returnLink)
+        self.count(run, for: node) { traffic, bytes in
+            traffic.sentBytes += bytes
+            if hasFailedOver { traffic.hasFailedOver = true }
+        }
+        choice.send(run, isLast: isLast)
+    }
+
+    /// The link that the packet would take now, unless it answers a UDP call.
     package func link(for packet: Packet) -> (any PacketLink)? {
         packet.destination.node(among: self.ipv6InternalIPs).flatMap { self.choice(for: packet, to: $0).choice.link }
     }
@@ -113,13 +126,14 @@ package final class WorkerSwitch {
         return choice.link
     }
 
-    private func choice(for packet: Packet, to node: NodeAddress) -> (choice: LinkChoice, hasFailedOver: Bool) {
+    private func choice(
+        for packet: Packet, to node: NodeAddress, returnLink: ObjectIdentifier? = nil
+    ) -> (choice: LinkChoice, hasFailedOver: Bool) {
         var choice = LinkChoice(for: packet)
         let direct: DirectRoute? = self.directLinks[node]
         if case .chosen(let link)? = direct { choice.offer(link, isDirect: true) }
         if choice.isReady { return (choice, false) }
         let hasFailedOver: Bool = choice.link != nil
-        let returnLink: ObjectIdentifier? = self.returnLinks[node]
         for (link, own) in self.carriers where !self.deadEnds.includes(link, for: node, now: choice.now) {
             choice.offer(link, isDirect: own.contains(node) || ObjectIdentifier(link) == returnLink)
         }
@@ -145,8 +159,8 @@ package final class WorkerSwitch {
             guard self.isOwn(first.destination), worker == nil || sender == worker else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
             }
-            if let server, let sender, !first.isSignal, self.nonWorkers.contains(sender) {
-                self.returnLinks[sender] = ObjectIdentifier(server)
+            if let server, let sender, self.nonWorkers.contains(sender) {
+                for packet in run { self.returnLinks.note(packet, through: ObjectIdentifier(server)) }
             }
             guard run.contains(where: \.isSignal) else { return self.deliver(run, from: sender, isRelayed: worker == nil) }
             self.deliver(run.filter { !$0.isSignal }[...], from: sender, isRelayed: worker == nil)

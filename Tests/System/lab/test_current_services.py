@@ -21,10 +21,7 @@ from .podnet import REPLY_TIMEOUT, TCP, UDP
 
 pytestmark = pytest.mark.labs(CALICO, FLANNEL)
 
-ROUTED_BY_HAND = ("n1", "w1")
-"""The pair whose caller cannot rely on UDP replies from the other's InternalIP. The manual names this limit."""
 every_pair = pytest.mark.parametrize(("near", "far"), PAIRS)
-pairs_with_udp_replies = pytest.mark.parametrize(("near", "far"), [pair for pair in PAIRS if pair.values != ROUTED_BY_HAND])
 
 THIRD = "c3"
 """A Node that is in no pair."""
@@ -54,17 +51,11 @@ def callers(near):
 
 
 @pytest.fixture
-def answered(near, far):
-    """The protocols in which `near` gets replies from the InternalIP of `far`."""
-    return ("tcp",) if (near, far) == ROUTED_BY_HAND else PROTOCOLS
-
-
-@pytest.fixture
-def host_backend(near, far, answered):
+def host_backend(near, far):
     """Its ports are in no list, so the filter admits them only as those of a pod."""
     if not cgroup2_mount(far):
         pytest.skip("needs cgroup v2, alone or beside v1")
-    for port in answered:
+    for port in PROTOCOLS:
         wait_for(f"{far} has opened the pod's ports", partial(ask, podnet.host(near), (internal_ips()[far], WHO), port))
     return Backend(far, "host")
 
@@ -104,15 +95,15 @@ def test_internal_traffic_policy(near, far, service, callers):
 
 
 @every_pair
-def test_external_traffic_policy(near, far, service, answered):
+def test_external_traffic_policy(near, far, service):
     """The caller is a host, because the CNI masquerades a pod that dials another Node."""
     caller, addresses = podnet.host(near), internal_ips()
     balanced = service(Backend(far), type="LoadBalancer")
-    for port in answered:
+    for port in PROTOCOLS:
         node, seen = ask(caller, (addresses[far], balanced.node_port(port)), port)
         assert (node, seen == addresses[near]) == (far, False), "the policy Cluster hides the caller"
     balanced.change(externalTrafficPolicy="Local")
-    for port in answered:
+    for port in PROTOCOLS:
         assert ask(caller, (addresses[far], balanced.node_port(port)), port) == (far, addresses[near])
     assert _health(caller, addresses[far], balanced) == 200
     balanced.select(Backend(THIRD))
@@ -121,11 +112,11 @@ def test_external_traffic_policy(near, far, service, answered):
 
 
 @every_pair
-def test_external_traffic_policy_with_an_endpoint_on_the_host_network(near, far, service, host_backend, answered):
+def test_external_traffic_policy_with_an_endpoint_on_the_host_network(near, far, service, host_backend):
     """As an ingress controller has it. kube-proxy rewrites the port without masquerading, and no pod's interface follows."""
     addresses = internal_ips()
     local = service(host_backend, Backend(THIRD), type="NodePort", externalTrafficPolicy="Local")
-    for port in answered:
+    for port in PROTOCOLS:
         answers = {ask(podnet.host(near), (addresses[far], local.node_port(port)), port) for _ in range(30)}
         assert answers == {(far, addresses[near])}
 
@@ -165,7 +156,7 @@ def test_traffic_distribution_prefers_the_zone(far, service, callers):
 
 
 @every_pair
-def test_terminating_endpoint(near, far, service, callers, answered):
+def test_terminating_endpoint(near, far, service, callers):
     leaving, host, address = Backend(far, "leaving"), podnet.host(near), internal_ips()[far]
     terminating = {"ready": False, "serving": True, "terminating": True}
     with backends.running(leaving):
@@ -178,7 +169,7 @@ def test_terminating_endpoint(near, far, service, callers, answered):
             assert _health(host, address, draining) == 503
             draining.select(leaving, Backend(THIRD))
             _assert_answered_by({THIRD}, callers, draining)
-            for port in answered:
+            for port in PROTOCOLS:
                 assert ask(host, (address, draining.node_port(port)), port)[0] == far
             earlier.sendall(b"still there?")
             assert earlier.recv(100) == b"still there?"
@@ -216,7 +207,7 @@ def _is_echoed(caller, address, size, timeout=REPLY_TIMEOUT):
             return False
 
 
-@pairs_with_udp_replies
+@every_pair
 def test_fragments_to_an_endpoint_on_the_host_network(far, service, callers, host_backend):
     """No overlay wraps these, so the tunnel and the filter meet fragments that have no port."""
     address, echo = internal_ips()[far], service(host_backend, type="NodePort")
@@ -225,7 +216,7 @@ def test_fragments_to_an_endpoint_on_the_host_network(far, service, callers, hos
         assert _is_echoed(caller, target, size), f"{size} bytes from {caller.name} to {target}"
 
 
-@pairs_with_udp_replies
+@every_pair
 def test_an_endpoint_on_the_host_network_learns_to_fragment(near, far, service, host_backend):
     """A reply that fits its Node's link has Don't Fragment, and is too long for the pod's. Only ICMP can tell the sender."""
     pod, address = podnet.pod(near), service(host_backend).cluster_address("echo")

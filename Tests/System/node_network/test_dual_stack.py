@@ -2,10 +2,11 @@
 
 import socket
 import struct
+from contextlib import ExitStack
 from itertools import permutations
 
 import pytest
-from tunnelkit.commands import wait_for
+from tunnelkit.commands import TIMEOUT, wait_for
 from tunnelkit.hosts import (
     KUBELET_PORT,
     SSH_PORT,
@@ -25,7 +26,7 @@ from support.doctor import doctor
 from support.processes import new_world
 
 from .overlay import DAEMONS, OFF, ON, add_overlay, damage, wait_for_long_packets
-from .world import LAN_IPV6, ORDINARY, SERVERS, WORKERS, DualStackWorld
+from .world import LAN, LAN_IPV6, ORDINARY, SERVERS, WORKERS, DualStackWorld
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
 
@@ -58,6 +59,30 @@ def test_every_node_reaches_every_other_from_its_internal_ip(site):
         assert site.reasons(host).strip() == ""
     # flanneld would choose it.
     assert "inet6" not in run("c1", "ip address show gotunnel0")
+
+
+@pytest.mark.parametrize(("version", "workers", "controllers"), [(4, "198.19.0.0/16", LAN), (6, WORKERS_RANGE, LAN_IPV6)])
+def test_udp_answers_return_by_the_controller_that_has_forwarded_their_call(site, version, workers, controllers):
+    """Routing rules stand for the hash by which a route by hand spreads the calls. The answers travel as fragments."""
+    family, worker = socket.AF_INET if version == 4 else socket.AF_INET6, (site.node("w1", version), 8125)
+    with ExitStack() as stack:
+        def bound(place, port):
+            with network_namespace(place):
+                datagrams = stack.enter_context(socket.socket(family, socket.SOCK_DGRAM))
+            datagrams.settimeout(TIMEOUT)
+            datagrams.bind((site.node(place, version), port))
+            return datagrams
+
+        server, callers = bound("w1", worker[1]), []
+        for port, name in enumerate(SERVERS, start=5001):
+            rule = f"ipproto udp sport {port} lookup {port}"
+            run(ORDINARY, f"ip route add {workers} via {controllers[name]} table {port}", f"ip -{version} rule add {rule}")
+            stack.callback(run, ORDINARY, f"ip -{version} rule delete {rule}")
+            callers.append(bound(ORDINARY, port))
+            callers[-1].sendto(name.encode(), worker)
+        for name, caller in [server.recvfrom(100) for _ in callers]:
+            server.sendto(name * 1_500, caller)
+        assert [caller.recv(4_000) for caller in callers] == [name.encode() * 1_500 for name in SERVERS]
 
 
 def test_no_overlay_leaves_for_another_address_of_a_worker(site):

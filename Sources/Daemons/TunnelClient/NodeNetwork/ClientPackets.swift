@@ -32,7 +32,7 @@ final class ClientPackets {
         self.earlierCallers = device.learned.callers
         self.environment = environment
         self.fallbackDelay = FallbackDelay(now: environment.now)
-        self.workerSwitch = WorkerSwitch(device: device.packets)
+        self.workerSwitch = WorkerSwitch(device: device.packets, overlayPorts: AdmittedTraffic.overlayPorts)
         if let assignment = device.assignment { self.adopt(assignment) }
         self.workerSwitch.gateways.choice = GatewayChoice(current: device.learned.gateway)
         self.workerSwitch.gateways.onChange = { device.set(gateway: $0) }
