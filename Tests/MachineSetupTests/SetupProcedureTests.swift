@@ -1,3 +1,4 @@
+import Foundation
 import Provisioning
 import TestKit
 import Testing
@@ -71,6 +72,47 @@ import Testing
                 #expect(target.isReachable && target.steps.last == "last", "\(step)")
                 #expect(state.running?.configuration == files.configuration && state.running?.secret == files.secret, "\(step)")
                 #expect(files.pendingJoin == nil && state.validTokens.isSubset(of: [files.secret ?? ""]), "\(step)")
+            }
+        }
+    }
+
+    private static let firstSetups: [Story] = Self.stories.filter { $0.earlier == nil }
+
+    /// The paths of the files on the machine.
+    private func files(on target: FakeMachine) throws -> [String] {
+        try FileManager.default.subpathsOfDirectory(atPath: target.machine.root).filter {
+            FileManager.default.contents(atPath: "\(target.machine.root)/\($0)") != nil
+        }
+    }
+
+    @Test(arguments: firstSetups)
+    func whereverAFirstSetupEndsLeaveRemovesIt(story: Story) async throws {
+        for (index, step) in try await self.steps(of: story).enumerated() {
+            try await self.onMachine(of: story) { target in
+                try? await story.command.run(on: target, fault: (.kill, index))
+                let existing: Installation = try target.files.asIfFinished
+                if try LeavePlan.isNeeded(existing) {
+                    let plan =
+                        existing.role == .client
+                        ? LeavePlan(worker: existing, revoke: nil)
+                        : try LeavePlan(controller: existing, status: nil, force: false)
+                    target.beginCommand(fault: nil)
+                    try await target.run(plan.steps(), reportingTo: FakeOperator())
+                }
+                #expect(try self.files(on: target) == [], "\(step)")
+            }
+        }
+    }
+
+    @Test(arguments: firstSetups)
+    func whereverAFirstSetupEndsACorrectedOneWorks(story: Story) async throws {
+        let corrected: Command = story.command.role == .server ? .initialise(port: 8_443) : .join(token: "two", dialledAt: 8_443)
+        for (index, step) in try await self.steps(of: story).enumerated() {
+            try await self.onMachine(of: story) { target in
+                try? await story.command.run(on: target, fault: (.kill, index))
+                try await corrected.run(on: target)
+                #expect(try target.isReachable && target.files.configuration?.contains(":8443") == true, "\(step)")
+                #expect(try self.files(on: target).allSatisfy { !$0.contains(".saved") }, "\(step)")
             }
         }
     }

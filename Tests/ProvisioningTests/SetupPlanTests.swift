@@ -7,9 +7,10 @@ import Testing
         let steps = try initPlan(Installation(.server, on: managed)).fileSteps(with: [.remove("before")])
         #expect(
             steps.map(\.summary) == [
-                "create /etc/gotunnel/secrets", "write /etc/gotunnel/secrets/cluster-secret", "write /etc/gotunnel/server.yaml",
+                "write /etc/gotunnel/server.unfinished", "create /etc/gotunnel/secrets",
+                "write /etc/gotunnel/secrets/cluster-secret", "write /etc/gotunnel/server.yaml",
                 "create /var/lib/gotunnel/server", "write /var/lib/gotunnel/server/may-bootstrap", "remove before",
-                "write /etc/gotunnel/server.setup",
+                "write /etc/gotunnel/server.setup", "remove /etc/gotunnel/server.unfinished",
             ])
     }
 

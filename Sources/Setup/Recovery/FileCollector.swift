@@ -100,7 +100,7 @@ struct FileCollector {
     private func belongsToClient(_ name: String, in directory: String) -> Bool {
         switch directory {
         case self.existing.machine.configurationDirectory:
-            return name.wholeMatch(of: /client(-.+)?\.(yaml|setup|joining|d)(\.saved.*)?|kubelet\.setup/) != nil
+            return name.wholeMatch(of: /client(-.+)?\.(yaml|setup|joining|unfinished|d)(\.saved.*)?|kubelet\.setup/) != nil
         case self.existing.machine.secretsDirectory:
             let texts: [String] = [self.existing.configuration ?? ""] + self.existing.dropIns.values
             return name.wholeMatch(of: /(worker-token|proxy-password|websocket-ca)(-.+)?/) != nil
@@ -119,7 +119,9 @@ struct FileCollector {
             return names.contains(name) || name.hasPrefix("cluster.state") || name.hasSuffix(".saved")
                 || name.contains(RestoreJournal.savedSuffix)
         case self.existing.machine.configurationDirectory:
-            return name == "server.joining" || "\(directory)/\(name)" == self.existing.machine.restoreJournal
+            let machine: Machine = self.existing.machine
+            return [machine.pendingJoin(of: .server), machine.unfinishedRecord(of: .server), machine.restoreJournal]
+                .contains("\(directory)/\(name)")
         default: return false
         }
     }

@@ -43,6 +43,11 @@ package struct UndoPlan: Sendable {
         }
     }
 
+    /// Whether a restore onto a new machine has ended before it wrote the state, or its undo before it was done.
+    package static func isDue(on machine: Machine) -> Bool {
+        RestoreJournal.load(on: machine).map { $0.start == .nothing && !$0.phase.hasState } ?? false
+    }
+
     private static func stored(after journal: RestoreJournal) throws -> (id: WireID, state: StoredState)? {
         let found = Result { try Controller.stored(of: journal.name, in: journal.stateDirectory, mayBeRenamed: true) }
         if journal.phase.hasState { return try found.get() }

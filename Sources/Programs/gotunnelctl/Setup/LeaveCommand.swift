@@ -6,6 +6,7 @@ import Enrolment
 import Identity
 import KubernetesSetup
 import Provisioning
+import Recovery
 import Settings
 
 /// `gotunnelctl leave`.
@@ -36,6 +37,10 @@ struct Leave: MachineCommand {
 
     func run() async throws {
         let report = SetupReport(options)
+        if try await hasOnlyBegunARestore() {
+            try await Restore.runUndo(report)
+            return
+        }
         guard let existing = try await find(), try LeavePlan.isNeeded(existing) else {
             try await leaveNothing(report)
             return
@@ -77,6 +82,15 @@ struct Leave: MachineCommand {
         ])
     }
 
+    /// Only the restore's journal knows which of the files are the backup's.
+    private func hasOnlyBegunARestore() async throws -> Bool {
+        guard side != .worker, options.instance == nil else { return false }
+        let server: Installation = try await options.inspect(.server)
+        guard !server.hasClusterState, UndoPlan.isDue(on: server.machine) else { return false }
+        if side == .controller { return true }
+        return try await options.inspect(.client).configuration == nil
+    }
+
     /// The files may have been deleted by hand, which leaves the node network in the kernel.
     private func leaveNothing(_ report: SetupReport) async throws {
         let machine: Machine = try await options.inspect(.client).machine
@@ -91,9 +105,9 @@ struct Leave: MachineCommand {
 
     /// What a setup command wrote, or else a configuration that was written by hand.
     private func find() async throws -> Installation? {
-        if let side { return try await options.inspect(side == .controller ? .server : .client) }
-        if options.instance != nil { return try await options.inspect(.client) }
-        let both = [try await options.inspect(.server), try await options.inspect(.client)]
+        if let side { return try await options.inspect(side == .controller ? .server : .client).asIfFinished }
+        if options.instance != nil { return try await options.inspect(.client).asIfFinished }
+        let both = [try await options.inspect(.server), try await options.inspect(.client)].map(\.asIfFinished)
         // A role that cannot be inspected is not chosen unasked.
         let ours = both.filter { (try? LeavePlan.isNeeded($0)) ?? false }
         guard ours.count < 2 else {

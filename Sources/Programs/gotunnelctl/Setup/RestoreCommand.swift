@@ -39,7 +39,7 @@ struct Restore: MachineCommand {
     func run() async throws {
         let report = SetupReport(options)
         guard let file else {
-            try await runUndo(report)
+            try await Self.runUndo(report)
             return
         }
         do {
@@ -48,7 +48,7 @@ struct Restore: MachineCommand {
             let existing: Installation = try await options.inspect(.server)
             let plan = try UndoPlan(existing, controller: Controller(existing))
             guard !plan.hasLed else { throw SetupError(.configuration, "\(conflict.split.message); \(conflict.split.remedy)") }
-            try await carryOut(plan, on: existing, report)
+            try await Self.carryOut(plan, on: existing, report)
             throw conflict.refusal(wayBack: plan.wayBack)
         }
     }
@@ -126,8 +126,8 @@ struct Restore: MachineCommand {
 
     // MARK: Undoing
 
-    private func runUndo(_ report: SetupReport) async throws {
-        let existing: Installation = try await options.inspect(.server)
+    static func runUndo(_ report: SetupReport) async throws {
+        let existing: Installation = try await report.options.inspect(.server)
         // The wrong backup may have brought a configuration that does not load.
         let plan = try UndoPlan(existing, controller: try? Controller(existing))
         try await carryOut(plan, on: existing, report)
@@ -139,11 +139,11 @@ struct Restore: MachineCommand {
         try report.finish(["The restore is undone."])
     }
 
-    private func carryOut(_ plan: UndoPlan, on existing: Installation, _ report: SetupReport) async throws {
+    private static func carryOut(_ plan: UndoPlan, on existing: Installation, _ report: SetupReport) async throws {
         let networks: ExtraSteps = try NodeNetworkSteps(existing).leave() + PodNetworkSteps(.server, on: existing.machine).leave()
         let firewall: [Step] = await HostFirewalls.steps(for: FirewallNeeds(), of: existing)
         try await report.run(await plan.steps(cleanup: networks.before + networks.after + firewall), on: existing.machine)
-        if plan.leavesController, !options.report.dryRun, let command = try existing.startCommand() {
+        if plan.leavesController, !report.options.report.dryRun, let command = try existing.startCommand() {
             report.summary.startCommand = command
             report.show("systemd does not manage \(plan.name), so start it again: \(command)")
         }

@@ -17,8 +17,9 @@ struct ConfigurationChange: Sendable {
         guard let present = existing.configuration, let old = earlier.flatMap(ConfigValue.init(parsing:)),
             let new = ConfigValue(parsing: generated)
         else {
-            let isForeign: Bool = existing.record == nil && existing.configuration != nil
-            self.steps = [.file(path, contents: generated, mode: 0o644, ifDifferent: isForeign ? .keep : .replace)]
+            if existing.unfinished != nil, existing.isEdited, existing.configuration != generated { self.steps = [.backUp(path)] }
+            let conflict: Step.Conflict = existing.hasForeignConfiguration ? .keep : .replace
+            self.steps.append(.file(path, contents: generated, mode: 0o644, ifDifferent: conflict))
             return
         }
         let edited = ConfigValue(parsing: present)

@@ -71,7 +71,7 @@ package struct JoinRequest: Sendable {
     }
 
     private static func check(_ existing: Installation, canJoin cluster: String) throws(SetupError) {
-        if let record = existing.record {
+        if let record = existing.record ?? existing.unfinished {
             guard record.origin?.cluster != cluster else { return }
             let state = record.origin == nil ? "started a cluster with gotunnelctl init" : "belongs to another cluster"
             let clone = existing.role == .client ? " (on a cloned disk, with --keep-token)" : ""

@@ -10,6 +10,8 @@ package struct Installation: Sendable {
     package let machine: Machine
     package let role: Role
     package var record: SetupRecord?
+    /// What a first `init` or `join` has begun to write. Nil beside a record, and beside a configuration of the operator's.
+    package var unfinished: SetupRecord?
     /// The text of the configuration file.
     package var configuration: String?
     /// The texts of the operator's drop-ins, by path.
@@ -75,14 +77,11 @@ package struct Installation: Sendable {
 
     private static func read(_ role: Role, on machine: Machine) throws -> Installation {
         var found = Installation(role, on: machine)
-        if let file = try FileChanges.read(machine.record(of: role)) {
-            guard let record = try? JSONDecoder().decode(SetupRecord.self, from: Data(file.bytes)) else {
-                throw SetupError(
-                    .configuration, "\(file.path) is damaged; restore it, or move it and \(found.configurationPath) away")
-            }
-            found.record = record
-        }
+        found.record = try found.readRecord(at: machine.record(of: role))
         found.configuration = try FileChanges.read(found.configurationPath).map(Self.text)
+        if found.record == nil, found.configuration?.hasPrefix(ConfigurationText.signature) ?? true {
+            found.unfinished = try found.readRecord(at: machine.unfinishedRecord(of: role))
+        }
         for path in try DropIns.paths(of: found.configurationPath, in: SystemFiles()) {
             found.dropIns[path] = try FileChanges.read(path).map(Self.text)
         }
@@ -96,11 +95,29 @@ package struct Installation: Sendable {
         return found
     }
 
+    private func readRecord(at path: String) throws -> SetupRecord? {
+        guard let file = try FileChanges.read(path) else { return nil }
+        guard let record = try? JSONDecoder().decode(SetupRecord.self, from: Data(file.bytes)) else {
+            throw SetupError(.configuration, "\(file.path) is damaged; restore it, or move it and \(configurationPath) away")
+        }
+        return record
+    }
+
+    /// The machine as `leave` sees it, which removes an unfinished setup like a finished one.
+    package var asIfFinished: Installation {
+        var finished: Installation = self
+        finished.record = record ?? unfinished
+        return finished
+    }
+
+    /// Whether a configuration exists that no setup command is known to have written.
+    var hasForeignConfiguration: Bool { configuration != nil && record == nil && unfinished == nil }
+
     package var configurationPath: String { machine.configuration(of: role) }
     package var secretPath: String { machine.secret(machine.secretName(of: role)) }
 
     /// Whether the configuration exists and differs from what a setup command wrote.
-    var isEdited: Bool { configuration.map { SetupRecord.checksum(of: $0) != record?.checksum } ?? false }
+    var isEdited: Bool { configuration.map { SetupRecord.checksum(of: $0) != (record ?? unfinished)?.checksum } ?? false }
 
     /// The settings of a generated file with the operator's edits and drop-ins, if there are any. The daemon reports a file that is invalid.
     var editedSettings: CheckedSettings? {

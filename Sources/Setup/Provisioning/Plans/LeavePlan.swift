@@ -108,8 +108,8 @@ package struct LeavePlan: Sendable {
     package func steps(with extra: ExtraSteps = ExtraSteps(), firewall: [Step] = []) -> [Step] {
         let machine = existing.machine
         let role = existing.role
-        // After an unfinished join, other files may be the operator's.
-        guard existing.record != nil else {
+        // A join has not said yet what it writes, so other files may be the operator's.
+        guard let record = existing.record else {
             let hasOwnSecret = existing.secret != nil && existing.secret == PendingJoin(existing.pendingJoin)?.token
             let hasOwnConfiguration = hasOwnSecret && existing.configuration?.hasPrefix(ConfigurationText.signature) == true
             let hasOwnRules: Bool = hasOwnConfiguration || existing.configuration == nil
@@ -125,17 +125,16 @@ package struct LeavePlan: Sendable {
         steps += afterStop + extra.after + firewall
         steps += [.remove(machine.stateDirectory(of: role)), .remove(existing.secretPath)]
         if role == .server, FileChanges.exists(machine.restoreJournal) { steps.append(.remove(machine.restoreJournal)) }
-        if existing.proxyPassword != nil { steps.append(.remove(machine.proxyPassword)) }
-        if existing.record?.hasWebSocketCA == true { steps.append(.remove(machine.websocketCA)) }
-        steps += EtcdProfile.File.allCases.filter { existing.record?.etcd?.files[$0] != nil }.map { .remove(machine.secret($0)) }
+        steps += machine.furtherSecrets(of: record).map(Step.remove)
         steps.append(existing.isEdited ? .save(existing.configurationPath) : .remove(existing.configurationPath))
-        if role == .server || existing.record?.listen != nil { steps.append(.remove(machine.lowPortDropIn(of: role))) }
+        if role == .server || record.listen != nil { steps.append(.remove(machine.lowPortDropIn(of: role))) }
         // The next cluster must not inherit what was offered to this one.
         if let path = ManagedDropIn.path(of: existing.configurationPath), existing.dropIns[path] != nil {
             steps.append(.remove(path))
         }
         if existing.pendingJoin != nil { steps.append(.remove(machine.pendingJoin(of: role))) }
         if role == .server, machine.addressesBeforeMove != nil { steps.append(.remove(machine.pendingMove)) }
+        if FileChanges.exists(machine.unfinishedRecord(of: role)) { steps.append(.remove(machine.unfinishedRecord(of: role))) }
         // Last, so that an interrupted run can be repeated.
         return steps + [.remove(machine.record(of: role))]
     }

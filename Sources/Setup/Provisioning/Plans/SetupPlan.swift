@@ -40,10 +40,8 @@ package struct SetupPlan: Sendable {
         var plan = try controller(
             existing, record: record, addresses: addresses, secret: existing.secret ?? newSecret, etcd: etcd,
             explicit: isLacking ? keys : [])
-        // An interrupted run leaves this very configuration without a record.
-        if existing.record == nil, let found = existing.configuration, found != plan.configuration.text {
-            throw existing.handWritten
-        }
+        // This very configuration loses nothing by getting a record.
+        if existing.hasForeignConfiguration, existing.configuration != plan.configuration.text { throw existing.handWritten }
         // Only once: a later run must not let a controller that has lost its state bootstrap a second cluster.
         plan.mayBootstrap = existing.record == nil && !existing.hasClusterState && etcd == nil
         plan.setsUpNodeNetwork = mode.nodeNetwork != nil && existing.hasNodeNetwork != true
@@ -149,7 +147,7 @@ package struct SetupPlan: Sendable {
     package func fileSteps(with extra: [Step] = []) throws -> [Step] {
         let machine = existing.machine
         let role = existing.role
-        var steps: [Step] = []
+        var steps: [Step] = try beginning()
         if formerName != nil {
             // A stop, because a restart would hand the former name's sessions over. The id may be a cloned disk's.
             steps += [.disable([machine.unit(of: role)]), .remove("\(existing.stateDirectory)/\(InstallationID.fileName)")]
@@ -178,8 +176,26 @@ package struct SetupPlan: Sendable {
         // The record comes after all other files: once it exists, a second run does not ask the servers again.
         steps += extra
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))
+        if existing.record == nil { steps.append(.remove(machine.unfinishedRecord(of: role))) }
         if existing.pendingJoin != nil, !replacesToken { steps.append(.remove(machine.pendingJoin(of: role))) }
         return steps
+    }
+
+    /// A first setup says what it is about to write, so that `leave` and a corrected command know its files for gotunnel's own.
+    /// Before that, it removes what only an earlier try has needed.
+    private func beginning() throws -> [Step] {
+        guard existing.record == nil else { return [] }
+        let machine: Machine = existing.machine
+        var leftovers: [String] = []
+        if let earlier = existing.unfinished {
+            leftovers = machine.furtherSecrets(of: earlier)
+            if existing.role == .server {
+                let directory: String = existing.stateDirectory
+                leftovers += ["\(directory)/\(BootstrapPermit.fileName)"] + InitDefault.allCases.map { $0.marker(in: directory) }
+            }
+        }
+        let path: String = machine.unfinishedRecord(of: existing.role)
+        return leftovers.map(Step.remove) + [.file(path, contents: try record.text, mode: 0o644, ifDifferent: .replace)]
     }
 
     /// What only the server's first start after this command is to do.

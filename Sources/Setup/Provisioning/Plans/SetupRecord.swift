@@ -110,6 +110,15 @@ extension Machine {
 
     package func record(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).setup" }
 
+    /// Has the record of a first setup, from before its first file until the record is in its place.
+    package func unfinishedRecord(of role: Role) -> String { "\(configurationDirectory)/\(baseName(of: role)).unfinished" }
+
+    /// The files that a setup writes into the secrets directory, besides the daemon's credential and its kubeconfig.
+    func furtherSecrets(of record: SetupRecord) -> [String] {
+        let etcd: [String] = EtcdProfile.File.allCases.filter { record.etcd?.files[$0] != nil }.map(secret)
+        return (record.proxy == nil ? [] : [proxyPassword]) + (record.hasWebSocketCA == true ? [websocketCA] : []) + etcd
+    }
+
     var proxyPasswordName: String { ofClient("proxy-password") }
     var proxyPassword: String { secret(proxyPasswordName) }
 

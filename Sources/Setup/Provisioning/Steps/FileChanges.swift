@@ -87,6 +87,13 @@ struct FileChanges {
     }
 
     mutating func remove(_ path: String) throws -> Outcome {
+        // A write that was killed has left its temporary file, which may hold a secret.
+        let directory: String = Self.parent(of: path)
+        // A directory that cannot be listed is reported below, if the file is there.
+        let siblings: [String] = isDryRun ? [] : (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        for name in siblings where "\(directory)/\(name)".wholeMatch(of: /(.+)\.new-[0-9a-f]{8,16}/)?.1 == path[...] {
+            unlink("\(directory)/\(name)")
+        }
         guard Self.exists(path) else { return .unchanged }
         return try change { try Self.check((try? FileManager.default.removeItem(atPath: path)) != nil, "remove", path) }
     }
