@@ -21,6 +21,15 @@ import Testing
         #expect(NodeHealthDiagnosis.workloads([self.health]).map(\.status) == (status == .ok ? [.ok] : []))
     }
 
+    @Test mutating func aWorkerOfK3sThatAnnouncesItsExternalIPIsToldToDropThat() throws {
+        let external = try #require(IPAddress("198.51.100.11"))
+        self.health.node.distribution = .k3s
+        self.health.node.flannelAddress = external
+        #expect(self.rows.blames(.nodes, .warning, "--flannel-iface"))
+        self.health.node.addresses.append(.address(external))
+        #expect(self.rows.blames(.nodes, .warning, "without node-external-ip"))
+    }
+
     @Test mutating func theLowestLayerThatFailsIsTheCause() {
         self.health.node.flannelAddress = IPAddress("203.0.113.1")
         #expect(self.rows.blames(.nodes, .warning, "flannel announces 203.0.113.1"))

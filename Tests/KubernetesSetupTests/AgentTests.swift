@@ -92,6 +92,38 @@ import Testing
         #expect(message.hasPrefix("\(Self.main).d/network.YML") && message.contains(words))
     }
 
+    @Test(arguments: [
+        ("--vpn-auth name=tailscale,joinKey=SECRET", "", "", unit),
+        ("", "K3S_VPN_AUTH=joinKey=SECRET", "", "/etc/default/k3s-agent"),
+        ("", "", "vpn-auth-file: /SECRET", main),
+    ])
+    func theVPNOfK3sIsNamedWithoutItsKey(flags: String, environment: String, file: String, place: String) async throws {
+        try self.install(flags, environment: environment)
+        try self.write(file, to: Self.main)
+        let message = await self.conflict()
+        #expect(message.hasPrefix("\(place) sets vpn-auth") && !message.contains("SECRET"))
+    }
+
+    @Test(arguments: [
+        ("--node-external-ip 198.51.100.11", "node-external-ip to 198.51.100.11"), ("--with-node-id", "with-node-id"),
+        ("--bind-address=192.168.1.5", "bind-address to 192.168.1.5"), ("--with-node-id --debug", "with-node-id"),
+        ("--bind-address 0.0.0.0 --kubelet-arg address=127.0.0.1", "the kubelet-arg address to 127.0.0.1"),
+    ])
+    func anOptionThatHidesTheNodeAddressIsNamed(flags: String, words: String) async throws {
+        try self.install(flags)
+        let (warnings, lines) = try await self.join()
+        #expect(lines == Self.all && warnings.map { $0.hasPrefix("\(Self.unit) sets \(words)") } == [true])
+    }
+
+    @Test(arguments: [
+        "--node-external-ip 198.19.0.7", "--bind-address 0.0.0.0", "--bind-address=::", "--bind-address 198.19.0.7",
+        "--with-node-id=false", "--kubelet-arg healthz-bind-address=127.0.0.1",
+    ])
+    func aHarmlessValueIsNotMentioned(flags: String) async throws {
+        try self.install(flags)
+        #expect(try await self.join().warnings == [])
+    }
+
     @Test func aFlagOfADropInIsNamed() async throws {
         try self.install(Self.flagsOfEarlierVersions)
         try self.write(

@@ -181,6 +181,12 @@ enum NodeHealthDiagnosis {
 
     private static func flannelRemedy(_ health: NodeHealth) -> String {
         guard health.node.distribution == .k3s else { return "run gotunnelctl kubernetes-sync and restart flannel there" }
+        let announced: [IPAddress] = [health.node.flannelAddress, health.node.flannelIPv6Address].compactMap(\.self)
+        let internalIPs: [IPAddress?] = [health.node.internalIPv4, health.node.internalIPv6]
+        let announcesExternalIP: Bool = announced.contains {
+            !internalIPs.contains($0) && health.node.addresses.contains(.address($0))
+        }
+        if announcesExternalIP, health.route != nil { return "start k3s there without node-external-ip" }
         return health.route == nil
             ? "start k3s there with --flannel-iface and the interface that has the InternalIP"
             : "run gotunnelctl join --node-network there, and start k3s without a --flannel-iface of its own"

@@ -22,6 +22,7 @@ struct AgentConfiguration: Equatable, Sendable {
     private var files: [String: [Entry]] = [:]
 
     private static let shortFlags: [String: String] = ["i": "node-ip", "c": "config", "s": "server", "d": "data-dir"]
+    private static let nodeIDSwitch: String = "with-node-id"
 
     /// - Parameter arguments: those after the subcommand.
     init(_ distribution: Distribution, arguments: [PlacedValue] = [], environment: [String: PlacedValue] = [:]) {
@@ -30,9 +31,9 @@ struct AgentConfiguration: Equatable, Sendable {
         for (index, word) in arguments.enumerated() {
             // What follows `--kubelet-arg` or its like is another program's flag.
             if index > 0, arguments[index - 1].value.wholeMatch(of: /--?[\w-]+-arg/) != nil { continue }
-            guard let (_, name, attached) = word.value.wholeMatch(of: /--?([\w-]+)(?:=(.*))?/)?.output,
-                let value = attached.map(String.init) ?? arguments.dropFirst(index + 1).first?.value
-            else { continue }
+            guard let (_, name, attached) = word.value.wholeMatch(of: /--?([\w-]+)(?:=(.*))?/)?.output else { continue }
+            let following: String? = name == Self.nodeIDSwitch ? "true" : arguments.dropFirst(index + 1).first?.value
+            guard let value = attached.map(String.init) ?? following else { continue }
             self.flags[Self.shortFlags[String(name)] ?? String(name), default: []].append(.init(value: value, path: word.path))
         }
     }
@@ -65,11 +66,29 @@ struct AgentConfiguration: Equatable, Sendable {
     var nodeIPs: [PlacedValue] { self.values(of: "node-ip").flatMap(Self.addresses) }
 
     /// The kubelet's own flag, which goes before `node-ip` unless it leaves the choice to the agent.
-    var kubeletNodeIPs: [PlacedValue] {
-        let flags: [PlacedValue] = self.values(of: "kubelet-arg").compactMap { argument in
-            argument.value.wholeMatch(of: /-*node-ip=(.*)/).map { PlacedValue(value: String($0.1), path: argument.path) }
+    var kubeletNodeIPs: [PlacedValue] { (self.kubeletFlag("node-ip").map(Self.addresses) ?? []).filter(Self.isSpecific) }
+
+    var externalIPs: [PlacedValue] { self.values(of: "node-external-ip").flatMap(Self.addresses) }
+
+    /// The one address at which the kubelet listens, with its option; nil if it listens at all.
+    var kubeletListener: (key: String, address: PlacedValue)? {
+        let own: (String, PlacedValue)? = self.kubeletFlag("address").map { ("the kubelet-arg address", $0) }
+        let listener: (String, PlacedValue)? = own ?? self.values(of: "bind-address").last.map { ("bind-address", $0) }
+        return listener.flatMap { Self.isSpecific($0.1) ? $0 : nil }
+    }
+
+    /// The option with which k3s takes its address and flannel's interface from Tailscale. Its value is a secret.
+    var vpn: (key: String, setting: PlacedValue)? {
+        guard self.distribution == .k3s else { return nil }
+        if let file = self.values(of: "vpn-auth-file").last ?? self.variable("VPN_AUTH_FILE") { return ("vpn-auth-file", file) }
+        return (self.values(of: "vpn-auth").last ?? self.variable("VPN_AUTH")).map { ("vpn-auth", $0) }
+    }
+
+    /// The option that appends an id to the Node's name, if it is on.
+    var nodeID: PlacedValue? {
+        self.values(of: Self.nodeIDSwitch).last.flatMap {
+            ["true", "t", "1", "yes", "on"].contains($0.value.lowercased()) ? $0 : nil
         }
-        return flags.suffix(1).flatMap(Self.addresses).filter { !(IPAddress($0.value)?.isAny ?? false) }
     }
 
     var flannelInterface: PlacedValue? { self.values(of: "flannel-iface").last }
@@ -85,6 +104,15 @@ struct AgentConfiguration: Equatable, Sendable {
         self.nodeIPs.map(\.value) == other.nodeIPs.map(\.value) && self.nodeName?.value == other.nodeName?.value
             && self.flannelInterface?.value == other.flannelInterface?.value
     }
+
+    private func kubeletFlag(_ name: String) -> PlacedValue? {
+        self.values(of: "kubelet-arg").compactMap { (argument: PlacedValue) -> PlacedValue? in
+            guard let match = argument.value.wholeMatch(of: /-*([\w-]+?)=(.*)/), match.1 == name else { return nil }
+            return PlacedValue(value: String(match.2), path: argument.path)
+        }.last
+    }
+
+    private static func isSpecific(_ address: PlacedValue) -> Bool { !(IPAddress(address.value)?.isAny ?? false) }
 
     private func variable(_ suffix: String) -> PlacedValue? {
         self.environment["\(self.distribution.rawValue.uppercased())_\(suffix)"].flatMap { $0.value.isEmpty ? nil : $0 }

@@ -26,7 +26,9 @@ struct AgentPlan {
         self.path = "\(current.directory)/\(Self.fileName)"
         self.result = try current.with(nil, at: self.path)
         let ownersName: PlacedValue? = self.result.nodeName
+        try self.refuseVPN()
         try self.setAddress(address)
+        self.warnings += self.sideEffects(address)
         if current.distribution == .k3s { try self.setInterface() }
         // A name that gotunnel has written follows the worker's, so that a clone does not take the original's Node.
         let nodesName: String? = current.nodeName?.path == self.path ? worker : ownersName?.value
@@ -55,6 +57,41 @@ struct AgentPlan {
     private func adding(_ line: String) throws(SetupError) -> (String, AgentConfiguration) {
         let text: String = (self.text ?? Self.header) + line + "\n"
         return (text, try self.result.with(text, at: self.path))
+    }
+
+    private func refuseVPN() throws(SetupError) {
+        guard let (key, setting) = self.result.vpn else { return }
+        throw SetupError(
+            .configuration,
+            "\(setting.path) sets \(key), with which the k3s agent takes the VPN's address and interface in place of its node "
+                + "address; \(self.removal(of: setting))")
+    }
+
+    /// About the options that leave the Node its node address, but may keep others from using it.
+    private func sideEffects(_ address: NodeIP) -> [String] {
+        func isOther(_ given: PlacedValue) -> Bool {
+            ![address.ipv4, address.ipv6].contains(IPAddress(given.value) ?? .loopback)
+        }
+        func sets(_ key: String, _ given: PlacedValue) -> String {
+            "\(given.path) sets \(key) to \(PrintableText.clean(given.value, limit: 80))"
+        }
+        var warnings: [String] = []
+        if self.result.distribution == .k3s, let external = self.result.externalIPs.first(where: isOther) {
+            warnings.append(
+                "\(sets("node-external-ip", external)). If the k3s server has flannel-external-ip, flannel announces that address, "
+                    + "and metrics-server dials the kubelet there, outside the tunnel. Then \(self.removal(of: external)).")
+        }
+        if let (key, listener) = self.result.kubeletListener, isOther(listener) {
+            warnings.append(
+                "\(sets(key, listener)), so the kubelet does not listen at its node address, where metrics-server and others "
+                    + "dial it. To mend that, \(self.removal(of: listener)).")
+        }
+        if let option = self.result.nodeID {
+            warnings.append(
+                "\(option.path) sets with-node-id, so the Node's name is not this worker's. Packets pass, but gotunnelctl will not "
+                    + "know the two for one machine.")
+        }
+        return warnings
     }
 
     private mutating func setAddress(_ address: NodeIP) throws(SetupError) {
