@@ -21,6 +21,9 @@ extension APIError {
         case ChannelError.connectTimeout: self.init("no answer in time")
         case let error as HTTPClientError where error == .remoteConnectionClosed: self.init("connection closed")
         case NIOSSLError.uncleanShutdown: self.init("connection closed")
+        // BoringSSL's reason has no type in NIOSSL.
+        case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED"):
+            self.init("its certificate has expired, or is not signed by the kubeconfig's certificate-authority")
         default: self.init("\(error)")
         }
     }

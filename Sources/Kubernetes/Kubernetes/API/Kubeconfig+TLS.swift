@@ -22,7 +22,7 @@ extension Kubeconfig {
         tls.minimumTLSVersion = .tlsv12
         // Short, because process exit waits for it.
         tls.shutdownTimeout = .milliseconds(200)
-        if let authority { tls.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(authority)) }
+        if let authority { tls.trustRoots = .certificates(try NIOSSLCertificate.trustAnchors(inPEM: authority)) }
         if let certificate, let key {
             tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map { .certificate($0) }
             tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Array(key.reveal().utf8), format: .pem))

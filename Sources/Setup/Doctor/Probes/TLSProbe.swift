@@ -1,5 +1,6 @@
 import Addresses
 import Identity
+import Kubernetes
 import NIOCore
 import NIOPosix
 import NIOSSL
@@ -20,7 +21,9 @@ struct TLSProbe: Sendable {
 
     /// - Parameter authorities: PEM texts. If any of them has a certificate, the handshake fails unless one has signed the server's.
     init(timeout: Duration, trusting authorities: [String] = []) {
-        let roots: [NIOSSLCertificate] = authorities.flatMap { (try? NIOSSLCertificate.fromPEMBytes(Array($0.utf8))) ?? [] }
+        let roots: [NIOSSLCertificate] = authorities.flatMap {
+            (try? NIOSSLCertificate.trustAnchors(inPEM: Array($0.utf8))) ?? []
+        }
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.certificateVerification = roots.isEmpty ? .none : .noHostnameVerification
         configuration.trustRoots = .certificates(roots)

@@ -104,7 +104,10 @@ package struct ClusterAccess: Sendable {
         if !network.allowedPorts.isEmpty || existing.editedKubernetes?.nodeNetwork.allowedPorts.isEmpty != false {
             network.allowedPorts += ports.filter { !network.allowedPorts.contains($0) }
         }
-        let pools = try await CNISteps(kubectl: cluster.kubectl).recognise().cni.pools
+        var pools: [CIDR] = try await CNISteps(kubectl: cluster.kubectl).recognise().cni.pools
+        if pools.isEmpty, cluster.plane == nil {
+            pools = try await cluster.kubectl.controlPlaneNodes().lazy.compactMap(\.podRangesOfDistribution).first ?? []
+        }
         if !pools.isEmpty, network.pools != nil || existing.editedKubernetes?.clusterCIDRs.isEmpty != false {
             network.pools = pools.map(\.description)
         }
@@ -118,6 +121,12 @@ package struct ClusterAccess: Sendable {
         return Distribution(signs: [apiserver] + kubelets + [self.kubectl.kubeconfig])
     }
 
+    /// Nil if the apiserver is on this machine.
+    var distantApiserver: HostPort? {
+        guard self.plane == nil, let apiserver = Self.address(in: self.kubectl.server) else { return nil }
+        return apiserver.address.map(MachineNetworks.isOwn) ?? false ? nil : apiserver
+    }
+
     /// What will not work with the kubeconfig that the operator has named.
     func warnings() async throws -> [String] {
         guard self.plane == nil else { return [] }
@@ -127,7 +136,7 @@ package struct ClusterAccess: Sendable {
                 "\(self.kubectl.kubeconfig) has insecure-skip-tls-verify, but the server always verifies the apiserver. "
                     + "Replace that key with the cluster's certificate-authority.")
         }
-        if let apiserver = Self.address(in: self.kubectl.server), apiserver.address.map(MachineNetworks.isOwn) != true {
+        if let apiserver = self.distantApiserver {
             warnings.append(
                 "The apiserver at \(apiserver) seems to be on another machine. Unless that runs gotunnel-server, it needs a route to "
                     + "node_cidr through this one, or kubectl logs, exec and webhooks will not reach workers. A managed apiserver "
@@ -168,5 +177,20 @@ package struct ClusterAccess: Sendable {
                 .configuration,
                 "the node network \(range) overlaps the cluster's \(name) \(other); choose another node_cidr with --node-cidr")
         }
+    }
+}
+
+extension KubernetesObject {
+    /// On a server of k3s or RKE2: the ranges of all pods, by the arguments that its Node shows. Nil unless they have its podCIDRs.
+    var podRangesOfDistribution: [CIDR]? {
+        guard let text = Distribution.allCases.lazy.compactMap({ self.metadata.annotations?["\($0).io/node-args"] }).first,
+            // Any text can stand in an annotation.
+            let words = try? JSONDecoder().decode([String].self, from: Data(text.utf8))
+        else { return nil }
+        let given: [String] = zip(words, words.dropFirst()).filter { $0.0 == "--cluster-cidr" }.map(\.1)
+        let ranges: [CIDR] = (given.isEmpty ? ["10.42.0.0/16"] : given).flatMap { $0.split(separator: ",") }
+            .compactMap { CIDR(String($0)) }
+        let hasOwnParts: Bool = self.podCIDRs.allSatisfy { part in ranges.contains { $0.contains(part) } }
+        return hasOwnParts && !self.podCIDRs.isEmpty ? ranges : nil
     }
 }

@@ -70,7 +70,11 @@ package enum ControllerSteps {
         let kubeconfig = machine.secret(ServerCredential.secretName)
         let credential = try StateFile.read(kubeconfig, as: .open)
         let isInUse = try machine.text(at: ApiserverManifest.title)?.contains(EgressSelector.socketDirectory) ?? false
-        guard credential != nil || isInUse else { return ExtraSteps() }
+        guard credential != nil || isInUse else {
+            // A setup may have ended before it had the credential.
+            return ExtraSteps(
+                before: existing.hasKubernetes ? [.remove(machine.kubernetesWorkDirectory), .remove(kubeconfig)] : [])
+        }
         // Uninstalling a distribution removes its kubeconfig.
         let isGone: Bool =
             if let path = mode.apiserver?.kubeconfig { !FileManager.default.fileExists(atPath: path) } else { false }
@@ -115,6 +119,14 @@ package enum ControllerSteps {
             .task("create the read-only ServiceAccount kube-system/gotunnel", cluster.credential.applyAccount),
             .task("write \(cluster.machine.secret(ServerCredential.secretName))", cluster.credential.writeKubeconfig),
         ])
+        // An administrator's kubeconfig may have another cluster as its current context.
+        let hasCredential: Bool = FileManager.default.fileExists(atPath: cluster.machine.secret(ServerCredential.secretName))
+        if let apiserver = cluster.distantApiserver, !hasCredential || existing.unfinished != nil {
+            let details: String =
+                "\(cluster.kubectl.kubeconfig) leads to the apiserver at \(apiserver), which seems to be on another machine. Its "
+                + "cluster gets the read-only ServiceAccount kube-system/gotunnel."
+            steps.first = [.confirm(question: "Use that cluster?", details: details)]
+        }
         if mode.hasEgress, let plane = cluster.plane {
             steps = try await steps + EgressSteps.setUp(plane, pinsCoreDNS: mode.nodeNetwork == nil)
         } else {
