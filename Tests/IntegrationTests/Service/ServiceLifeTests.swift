@@ -109,7 +109,7 @@ extension Integration {
                     }
                 }
                 try pair.configure(.server, extra: ["log_levle: debug"])
-                try await pair.systemctl("reload", Topology.Role.server.name)
+                await #expect(throws: (any Error).self) { try await pair.systemctl("reload", Topology.Role.server.name) }
                 try await eventually("the refusal in the journal") {
                     try await pair.journal("MESSAGE_ID=7f40a65ce6e72798c07e6de95a6a4069").contains { $0.contains("log_levle") }
                 }

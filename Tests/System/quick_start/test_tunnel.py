@@ -85,6 +85,26 @@ def test_restart_loads_the_secrets_and_keeps_them_private(sandbox):
     wait_for_page(sandbox, FORWARD_PORT, "controller")
 
 
+def test_check_and_reload_fail_on_a_file_that_only_root_can_read(sandbox):
+    check, drop_in = ["gotunnelctl", "config", "check"], "/etc/gotunnel/client.d/debug.yaml"
+    sandbox.run("sh", "-c", f"mkdir -p /etc/gotunnel/client.d; umask 077; echo 'client: {{log_level: debug}}' >{drop_in}")
+    refused = sandbox.attempt(*check)
+    assert refused.returncode == 78 and drop_in in refused.stderr and "the service runs as gotunnel" in refused.stderr
+    assert sandbox.attempt("systemctl", "reload", "gotunnel-client").returncode != 0
+    wait_for_page(sandbox, FORWARD_PORT, "controller")
+
+    sandbox.run("sh", "-c", f"chgrp daemon {drop_in}; chmod g+r {drop_in}")
+    assert sandbox.attempt(*check).returncode == 78
+    groups = sandbox.path("/etc/systemd/system/gotunnel-client.service.d/groups.conf")
+    groups.parent.mkdir(exist_ok=True)
+    groups.write_text("[Service]\nSupplementaryGroups=daemon\n")
+    sandbox.run("systemctl", "daemon-reload")
+    sandbox.run(*check)
+    sandbox.run("systemctl", "restart", "gotunnel-client")
+    groups.unlink()
+    sandbox.run("sh", "-c", "rm -r /etc/gotunnel/client.d/debug.yaml; systemctl daemon-reload; systemctl reload gotunnel-client")
+
+
 def test_repeated_commands_restart_nothing(sandbox, terminal):
     before = [main_pid(sandbox, unit) for unit in UNITS]
     terminal.enter("w1", "gotunnelctl join STRING")

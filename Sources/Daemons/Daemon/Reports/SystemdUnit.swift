@@ -48,10 +48,15 @@ package struct SystemdUnit: Sendable {
 
     /// Whether the unit's next start would have neither root nor `CAP_NET_ADMIN`, as after the loss of its drop-in.
     package func lacksNetAdmin(timeout: Duration) async -> Bool {
-        let properties = "--property=LoadState,User,AmbientCapabilities"
-        let lines: [Substring] = await self.ask(["show", properties], timeout: timeout)?.split(separator: "\n") ?? []
-        let isRoot: Bool = ["User=", "User=root", "User=0"].contains(where: lines.contains)
-        return lines.contains("LoadState=loaded") && !isRoot && !lines.contains { $0.contains("cap_net_admin") }
+        let unit: [String: String] = await self.properties(["LoadState", "User", "AmbientCapabilities"], timeout: timeout)
+        let isRoot: Bool = ["", "root", "0"].contains(unit["User"])
+        return unit["LoadState"] == "loaded" && !isRoot && !unit["AmbientCapabilities", default: ""].contains("cap_net_admin")
+    }
+
+    /// Empty without systemd.
+    package func properties(_ names: [String], timeout: Duration) async -> [String: String] {
+        let text: String = await self.ask(["show", "--property=\(names.joined(separator: ","))"], timeout: timeout) ?? ""
+        return Dictionary(text.matches(of: /(?m)^(\w+)=(.*)$/).map { (String($0.1), String($0.2)) }) { $1 }
     }
 
     /// Returns what systemctl prints; nil without systemd.
