@@ -18,6 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 
 CLUSTER = Path(__file__).resolve().parent
+SERVER_TOKEN = "server:secret"
 TOKEN, HASH, KEY = "abcdef.0123456789abcdef", "1" * 64, "2" * 64
 NAME = socket.gethostname()
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -81,7 +82,7 @@ def curl(words):
 def install_k3s(words):
     server = os.environ.get("K3S_URL") or ("--server" in words and option(words, "--server"))
     if server:
-        assert os.environ["K3S_TOKEN"] == TOKEN
+        assert os.environ["K3S_TOKEN"] == (TOKEN if "K3S_URL" in os.environ else SERVER_TOKEN)
         reach(server)
     shell(f"ln -s {CLUSTER}/k3s {CLUSTER}/kubectl /usr/local/bin/")
     if "K3S_URL" in os.environ:
@@ -94,9 +95,16 @@ def install_k3s(words):
     else:
         assert words[0] == "server", words
         write("/etc/rancher/k3s/k3s.yaml", "")
-        write("/var/lib/rancher/k3s/server/node-token", f"{TOKEN}\n")
+        write("/var/lib/rancher/k3s/server/node-token", f"{SERVER_TOKEN}\n")
         register(NAME, own_address(), "v1.34.1+k3s1", True)
         start("k3s", "/usr/local/bin/k3s server")
+
+
+def k3s(words):
+    if words[:2] == ["token", "create"]:
+        print(TOKEN)
+    else:
+        kubelet(words)
 
 
 def uninstall_k3s_agent(_):
@@ -178,7 +186,7 @@ def kubectl(words):
 
 
 PROGRAMS = {
-    "curl": curl, "install-k3s": install_k3s, "k3s": kubelet, "k3s-agent-uninstall.sh": uninstall_k3s_agent,
+    "curl": curl, "install-k3s": install_k3s, "k3s": k3s, "k3s-agent-uninstall.sh": uninstall_k3s_agent,
     "kubeadm": kubeadm, "kubectl": kubectl, "kubelet": kubelet,
 }
 

@@ -90,7 +90,7 @@ def test_a_cluster(boot, debs, directory, page, installed):
     machines = boot(*INTERNAL, "w1")
     install_stand_ins(machines, directory, installed)
     apis = [start_apiserver(machines[name], directory) for name in INTERNAL]
-    reader = Reader(machines, debs, TOKEN=stand_in.TOKEN, HASH=stand_in.HASH, KEY=stand_in.KEY)
+    reader = Reader(machines, debs, TOKEN=stand_in.TOKEN, SECRET=stand_in.SERVER_TOKEN, HASH=stand_in.HASH, KEY=stand_in.KEY)
     for step in steps_of(f"docs/start/{page}.md"):
         reader.follow(step)
         publish_nodes(apis, directory)
