@@ -33,6 +33,8 @@ import TunnelWire
         self.worker.receive([try self.datagram(from: 2, to: 1, ports: (port, called))], through: self.servers[server])
     }
 
+    private func hear(through server: Int) { self.worker.receive([packet(from: 2, to: 1)], through: self.servers[server]) }
+
     private func answer(to port: UInt16) throws -> Packet { try self.datagram(from: 1, to: 2, ports: (53, port)) }
 
     /// The second fragment's data begins with what would be other ports.
@@ -65,14 +67,13 @@ import TunnelWire
         }
     }
 
-    @Test func otherPacketsKeepTheirLink() throws {
-        let usual = self.send(packet())
+    @Test func otherPacketsTakeTheLinkOnWhichTheNodeWasLastHeard() throws {
         for server in 0..<3 {
-            try self.call(from: 1_000, through: server)
-            try self.call(from: 1_001, to: 8_472, through: server)
-            #expect(self.send(packet()) == usual)
-            #expect(self.send(try self.answer(to: 1_001)) == usual)
-            #expect(self.send(try self.datagram(from: 1, to: 2, ports: (8_472, 1_001))) == usual)
+            try self.call(from: 1_001, to: 8_472, through: (server + 1) % 3)
+            self.hear(through: server)
+            #expect(self.send(packet()) == server)
+            #expect(self.send(try self.answer(to: 1_001)) == server)
+            #expect(self.send(try self.datagram(from: 1, to: 2, ports: (8_472, 1_001))) == server)
         }
     }
 
@@ -92,10 +93,16 @@ import TunnelWire
     }
 
     @Test func onlyTheLatestCallsAreKept() throws {
-        let usual = try #require(self.send(packet()))
-        let other = (usual + 1) % 3
-        for port: UInt16 in 10_000..<30_000 { try self.call(from: port, through: other) }
-        #expect(self.send(try self.answer(to: 10_000)) == usual)
-        #expect(self.send(try self.answer(to: 22_000)) == other)
+        for port: UInt16 in 10_000..<30_000 { try self.call(from: port, through: 1) }
+        self.hear(through: 0)
+        #expect(self.send(try self.answer(to: 10_000)) == 0)
+        #expect(self.send(try self.answer(to: 22_000)) == 1)
+    }
+
+    @Test func aCallIsKeptWhileItIsAnswered() throws {
+        try self.call(from: 1_000, through: 1)
+        self.hear(through: 0)
+        for id: UInt16 in 0..<20_000 { self.worker.send(try self.fragments(to: 1_000, id: id)) }
+        #expect(self.servers.map(\.runs.isEmpty) == [true, false, true])
     }
 }

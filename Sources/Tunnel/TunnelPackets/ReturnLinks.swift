@@ -1,9 +1,10 @@
 import TunnelWire
 
-/// The link by which each UDP call of another Node has come. Sans-IO.
+/// The links by which the Nodes that are no workers have reached this one. Sans-IO.
 ///
-/// A controller that forwards for a Node admits only the answers to calls that it has seen itself. A Node with a route over several
-/// controllers spreads its calls among them, so the Node's address does not tell the way back.
+/// A packet returns by the link on which its Node was last heard, because that controller is known to be in touch with the Node.
+/// An answer by UDP returns by the link of its own call: a controller admits only the answers to calls that it has forwarded, and a
+/// Node with a route over several controllers spreads its calls among them.
 struct ReturnLinks {
     private enum Key: Hashable {
         case call(caller: PacketAddress, callerPort: UInt16, calledPort: UInt16)
@@ -15,24 +16,34 @@ struct ReturnLinks {
     private static let generationLimit: Int = 8_192
 
     /// Every controller admits an overlay, and its many source ports would displace the calls.
-    let overlayPorts: [Int]
+    private let overlayPorts: [Int]
+    private var lastHeard: [NodeAddress: ObjectIdentifier] = [:]
     private var recent: [Key: ObjectIdentifier] = [:]
     private var older: [Key: ObjectIdentifier] = [:]
 
     init(overlayPorts: [Int]) { self.overlayPorts = overlayPorts }
 
-    mutating func note(_ call: Packet, through link: ObjectIdentifier) {
-        guard let udp = self.headers(of: call)?.udp else { return }
-        self[.call(caller: call.source, callerPort: udp.sourcePort, calledPort: udp.destinationPort)] = link
+    mutating func keep(only nodes: Set<NodeAddress>) { self.lastHeard = self.lastHeard.filter { nodes.contains($0.key) } }
+
+    mutating func note(_ packets: ArraySlice<Packet>, from node: NodeAddress, through link: ObjectIdentifier) {
+        self.lastHeard[node] = link
+        for call in packets {
+            guard let udp = self.headers(of: call)?.udp else { continue }
+            self[.call(caller: call.source, callerPort: udp.sourcePort, calledPort: udp.destinationPort)] = link
+        }
     }
 
+    func link(to node: NodeAddress) -> ObjectIdentifier? { self.lastHeard[node] }
+
     /// Nil unless the packet answers a call. A datagram's first fragment has to come before its others.
-    mutating func link(for answer: Packet) -> ObjectIdentifier? {
+    mutating func link(forAnswer answer: Packet) -> ObjectIdentifier? {
         guard !self.recent.isEmpty || !self.older.isEmpty, let (udp, fragment) = self.headers(of: answer) else { return nil }
         let fragments: Key? = fragment.map { .fragments(caller: answer.destination, datagram: $0.datagram) }
         guard let udp else { return fragments.flatMap { self[$0] } }
-        let link: ObjectIdentifier? =
-            self[.call(caller: answer.destination, callerPort: udp.destinationPort, calledPort: udp.sourcePort)]
+        let call = Key.call(caller: answer.destination, callerPort: udp.destinationPort, calledPort: udp.sourcePort)
+        let link: ObjectIdentifier? = self[call]
+        // A call counts as recent for as long as it is answered.
+        if link != nil, self.recent[call] == nil { self[call] = link }
         if let fragments { self[fragments] = link }
         return link
     }

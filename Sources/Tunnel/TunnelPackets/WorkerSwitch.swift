@@ -43,7 +43,9 @@ package final class WorkerSwitch {
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
     package var carriers: [(link: any PacketLink, own: [NodeAddress])] = []
     /// The Nodes that are not workers.
-    package var nonWorkers: Set<NodeAddress> = []
+    package var nonWorkers: Set<NodeAddress> = [] {
+        didSet { self.returnLinks.keep(only: self.nonWorkers) }
+    }
     /// The keys are the other workers' addresses.
     package var directLinks: [NodeAddress: DirectRoute] = [:]
     package let gateways = LANGateways()
@@ -55,7 +57,6 @@ package final class WorkerSwitch {
     package var monitor: ((Packet) -> Void)?
     private var traffic: [NodeAddress: Traffic] = [:]
     private var deadEnds = DeadEnds()
-    /// For the calls of `nonWorkers`.
     private var returnLinks: ReturnLinks
     private var heldSince: Instant?
     private var nextHold: Instant = .distantPast
@@ -92,17 +93,17 @@ package final class WorkerSwitch {
             guard self.nonWorkers.contains(node) else { return self.send(run, to: node, isLast: isLast) }
             var rest: ArraySlice<Packet> = run
             while let next = rest.first {
-                let returnLink: ObjectIdentifier? = self.returnLinks.link(for: next)
-                let end: Int = rest.dropFirst().firstIndex { self.returnLinks.link(for: $0) != returnLink } ?? rest.endIndex
-                self.send(rest[..<end], to: node, returnLink: returnLink, isLast: isLast && end == rest.endIndex)
+                let linkOfCall: ObjectIdentifier? = self.returnLinks.link(forAnswer: next)
+                let end: Int = rest.dropFirst().firstIndex { self.returnLinks.link(forAnswer: $0) != linkOfCall } ?? rest.endIndex
+                self.send(rest[..<end], to: node, linkOfCall: linkOfCall, isLast: isLast && end == rest.endIndex)
                 rest = rest[end...]
             }
         }
     }
 
-    private func send(_ run: ArraySlice<Packet>, to node: NodeAddress, returnLink: ObjectIdentifier? = nil, isLast: Bool) {
+    private func send(_ run: ArraySlice<Packet>, to node: NodeAddress, linkOfCall: ObjectIdentifier? = nil, isLast: Bool) {
         guard let first = run.first else { return }
-        let (choice, hasFailedOver): (LinkChoice, Bool) = self.choice(for: first, to: node, returnLink: returnLink)
+        let (choice, hasFailedOver): (LinkChoice, Bool) = self.choice(for: first, to: node, linkOfCall: linkOfCall)
         self.count(run, for: node) { traffic, bytes in
             traffic.sentBytes += bytes
             if hasFailedOver { traffic.hasFailedOver = true }
@@ -127,13 +128,14 @@ package final class WorkerSwitch {
     }
 
     private func choice(
-        for packet: Packet, to node: NodeAddress, returnLink: ObjectIdentifier? = nil
+        for packet: Packet, to node: NodeAddress, linkOfCall: ObjectIdentifier? = nil
     ) -> (choice: LinkChoice, hasFailedOver: Bool) {
         var choice = LinkChoice(for: packet)
         let direct: DirectRoute? = self.directLinks[node]
         if case .chosen(let link)? = direct { choice.offer(link, isDirect: true) }
         if choice.isReady { return (choice, false) }
         let hasFailedOver: Bool = choice.link != nil
+        let returnLink: ObjectIdentifier? = linkOfCall ?? self.returnLinks.link(to: node)
         for (link, own) in self.carriers where !self.deadEnds.includes(link, for: node, now: choice.now) {
             choice.offer(link, isDirect: own.contains(node) || ObjectIdentifier(link) == returnLink)
         }
@@ -159,8 +161,8 @@ package final class WorkerSwitch {
             guard self.isOwn(first.destination), worker == nil || sender == worker else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
             }
-            if let server, let sender, self.nonWorkers.contains(sender) {
-                for packet in run { self.returnLinks.note(packet, through: ObjectIdentifier(server)) }
+            if let server, let sender, !first.isSignal, self.nonWorkers.contains(sender) {
+                self.returnLinks.note(run, from: sender, through: ObjectIdentifier(server))
             }
             guard run.contains(where: \.isSignal) else { return self.deliver(run, from: sender, isRelayed: worker == nil) }
             self.deliver(run.filter { !$0.isSignal }[...], from: sender, isRelayed: worker == nil)
