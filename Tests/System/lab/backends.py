@@ -115,7 +115,10 @@ class Service:
     def _wait_for_kube_proxy(self):
         """Watches keep their order, so a kube-proxy that has a later Service and EndpointSlice has all earlier changes."""
         address, port = "10.244.255.1", next(_marker_ports)
-        with temporary_objects(workloads.service_at(address, port)):
+        marker = workloads.service_at(address, port)
+        # Between those of the apiserver and the DNS. Any other could have the Nodes replace their tables, just as the test calls.
+        marker[0]["spec"]["clusterIP"] = "10.96.0.9"
+        with temporary_objects(marker):
             for node in self._nodes:
                 workloads.wait_for_endpoints(node, self._lab.proxy_mode, [f"{address}:{port}"])
 

@@ -63,14 +63,15 @@ def test_every_node_reaches_every_other_from_its_internal_ip(site):
 
 @pytest.mark.parametrize(("version", "workers", "controllers"), [(4, "198.19.0.0/16", LAN), (6, WORKERS_RANGE, LAN_IPV6)])
 def test_udp_answers_return_by_the_controller_that_has_forwarded_their_call(site, version, workers, controllers):
-    """Routing rules stand for the hash by which a route by hand spreads the calls. The answers travel as fragments."""
+    """Routing rules stand for the hash by which a route by hand spreads the calls. The answers travel as fragments, and their
+    program has left their source to the kernel."""
     family, worker = socket.AF_INET if version == 4 else socket.AF_INET6, (site.node("w1", version), 8125)
     with ExitStack() as stack:
         def bound(place, port):
             with network_namespace(place):
                 datagrams = stack.enter_context(socket.socket(family, socket.SOCK_DGRAM))
             datagrams.settimeout(TIMEOUT)
-            datagrams.bind((site.node(place, version), port))
+            datagrams.bind(("", port))
             return datagrams
 
         server, callers = bound("w1", worker[1]), []
@@ -82,7 +83,8 @@ def test_udp_answers_return_by_the_controller_that_has_forwarded_their_call(site
             callers[-1].sendto(name.encode(), worker)
         for name, caller in [server.recvfrom(100) for _ in callers]:
             server.sendto(name * 1_500, caller)
-        assert [caller.recv(4_000) for caller in callers] == [name.encode() * 1_500 for name in SERVERS]
+        answers = [caller.recvfrom(4_000) for caller in callers]
+        assert [(text, sender[:2]) for text, sender in answers] == [(name.encode() * 1_500, worker) for name in SERVERS]
 
 
 def test_no_overlay_leaves_for_another_address_of_a_worker(site):

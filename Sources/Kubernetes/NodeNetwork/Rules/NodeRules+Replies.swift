@@ -10,14 +10,14 @@ extension NodeRules {
     private static let calledAddressLimit: Int = 8
 
     mutating func addCalledAddresses() {
-        // The routing rules answer what comes through the device.
-        var calls: [Ruleset.Rule] = [[.inputInterface(self.device), .return], [.fromResponder, .return]]
+        var calls: [Ruleset.Rule] =
+            self.callsThroughTheDevice + [[.inputInterface(self.device), .return], [.fromResponder, .return]]
         var answers: [Ruleset.Rule] = []
         for family in self.families {
             let outer: [IPAddress] = self.outerAddresses(family).destinations.map(\.network)
             for (index, address) in ([family.plan.assignment.address] + outer).prefix(Self.calledAddressLimit).enumerated() {
                 let called = Ruleset.NamedSet("called_\(index)", family.family, ranges: [CIDR(address)])
-                let remembered = Ruleset.NamedSet(calls: "calls_\(index)", family.family)
+                let remembered: Ruleset.NamedSet = family.calls(at: index)
                 // At the other addresses, only a caller that the routing rules list would get the wrong answer.
                 let isNodeAddress: Bool = index == 0
                 calls.append(
@@ -34,4 +34,20 @@ extension NodeRules {
         // Before conntrack, which would take a reply from another address for a new flow.
         self.add(.init("answers", .route, .output, priority: -320, answers))
     }
+
+    /// The routing rules answer what comes through the device, unless they take only the admitted ports of the caller.
+    private var callsThroughTheDevice: [Ruleset.Rule] {
+        let remembering: [Ruleset.Rule] = self.each { family in
+            let callers = Ruleset.NamedSet("partial_hosts", family.family, ranges: family.list.ways.partial.map { CIDR($0) })
+            guard callers.count != 0 else { return [] }
+            return [[.inputInterface(self.device), .source(in: callers), .rememberCall(in: family.calls(at: 0))]]
+        }
+        guard !remembering.isEmpty else { return [] }
+        return [[.fromResponder, .return]] + AdmittedTraffic.overlays.map { $0.match + [.return] } + remembering
+    }
+}
+
+extension NodeRules.Family {
+    /// The calls at one of the machine's addresses. The first is the node address.
+    fileprivate func calls(at index: Int) -> Ruleset.NamedSet { .init(calls: "calls_\(index)", self.family) }
 }
