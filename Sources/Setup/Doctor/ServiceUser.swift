@@ -11,14 +11,17 @@ package struct ServiceUser: Sendable {
     let groups: [gid_t]
 
     /// Nil for root, and for a file that no packaged unit reads.
-    /// - Parameter stateDirectory: its owner counts where systemd does not run the daemon.
+    /// - Parameter stateDirectory: its owner counts if something else than the unit has run the daemon.
     package static func reading(_ config: String, stateDirectory: String) async -> ServiceUser? {
         guard let unit = SystemdUnit(reading: config) else { return nil }
         let properties: [String: String] = await unit.properties(
             ["ActiveState", "UnitFileState", "User", "Group", "SupplementaryGroups", "AmbientCapabilities"], timeout: .seconds(5))
-        guard properties["ActiveState"] == "active" || properties["UnitFileState"] == "enabled" else {
-            var directory = stat()
-            return stat(stateDirectory, &directory) == 0 ? ServiceUser("\(directory.st_uid)") : nil
+        let isInUse: Bool = properties["ActiveState"] == "active" || properties["UnitFileState"] == "enabled"
+        var directory = stat()
+        if !isInUse, stat(stateDirectory, &directory) == 0, case let owner = ServiceUser("\(directory.st_uid)"),
+            owner?.name != properties["User"]
+        {
+            return owner
         }
         guard !properties["AmbientCapabilities", default: ""].contains("cap_dac_") else { return nil }
         let groups: [String] = ["Group", "SupplementaryGroups"].flatMap {

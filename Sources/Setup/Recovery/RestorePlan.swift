@@ -36,7 +36,8 @@ package struct RestorePlan: Sendable {
     ) async throws {
         let file: ClusterBackup = original.moved(to: existing.machine)
         var facts: RestoreFacts = await RestoreFacts(of: file, over: existing, controller: controller)
-        if let controller { try target.check(against: controller, canUndo: facts.local?.canUndo ?? false) }
+        let canUndo: Bool = facts.local?.canUndo ?? UndoPlan.isDue(on: existing.machine)
+        if let controller { try target.check(against: controller, canUndo: canUndo) }
         let source: Result<RestoreSource, any Error> = Result {
             try controller.map { try RestoreSource(facts, keeping: $0) } ?? RestoreSource(file, becoming: target)
         }

@@ -66,9 +66,10 @@ package struct RestoreTarget: Sendable {
         {
             return
         }
-        throw SetupError(
-            .configuration,
-            "this machine is the controller \(present) at other addresses; restore without them, then run gotunnelctl readdress")
+        let remedy: String =
+            canUndo && !controller.existing.hasClusterState
+            ? "run gotunnelctl restore --undo first" : "restore without them, then run gotunnelctl readdress"
+        throw SetupError(.configuration, "this machine is the controller \(present) at other addresses; \(remedy)")
     }
 
     /// Throws if the server could not start with these settings of a generated configuration.

@@ -53,6 +53,10 @@ def test_it_asks_before_it_changes_a_cluster_on_another_machine(world):
     assert not server.configuration.exists()
     server.ctl(*init_command(world), "--yes")
     server.ctl(*init_command(world))
+    (world.directory / "other.yaml").touch()
+    world.set_kubectl({"cluster.server": "https://203.0.113.98:6443"})
+    unconfirmed = server.attempt("init", "--kubeconfig", world.directory / "other.yaml")
+    assert unconfirmed.returncode != 0 and "203.0.113.98:6443" in unconfirmed.stderr
 
 
 @pytest.mark.parametrize(("arguments", "pods", "lan", "is_overlap"), [

@@ -96,6 +96,28 @@ def test_leave_after_restore(cluster):
         assert files(machine) == []
 
 
+def test_leave_after_restore_keeps_what_the_operator_has_written_since(cluster):
+    backup = cluster.directory / "c1.backup"
+    cluster.must("c1", "backup", backup)
+    cluster["c1"].stop()
+    machine = cluster.machine("new", "server")
+    with small_disk(machine, 1) as make_room:
+        assert cluster.type("new", "restore", backup, "--advertise", NEW).returncode != 0
+        make_room()
+        assert files(machine) == ["etc/gotunnel/server.restored"]
+        machine.configuration.write_text("server: {}\n")
+        assert "was not written by gotunnelctl" in cluster.type("new", "leave").stderr
+
+
+def test_a_controller_that_was_started_before_init_had_finished_keeps_its_name(cluster):
+    machine = cluster.machine("new", "server")
+    cluster.must("new", "init", "--advertise", NEW, "--name", "new")
+    machine.configuration.with_suffix(".setup").rename(machine.configuration.with_suffix(".unfinished"))
+    machine.start()
+    assert machine.ctl("init", "--yes")["name"] == "new"
+    assert not machine.configuration.with_suffix(".unfinished").exists()
+
+
 def test_what_the_operator_writes_meanwhile_is_kept(cluster):
     machine = cluster.machine("new", "server")
     cluster.set_kubectl({"secret/": "no JSON"})

@@ -18,7 +18,7 @@ from support.sandbox import systemd_sandbox
 from support.ssh import install_key, make_key, start_sshd
 
 from . import stand_in
-from .walk_through import Reader, matches, steps_of
+from .walk_through import Reader, matches, steps_of, type_at
 
 pytestmark = pytest.mark.root
 INTERNAL = {"c1": "10.0.0.11", "c2": "10.0.0.12", "c3": "10.0.0.13"}
@@ -136,3 +136,11 @@ def test_the_example_cluster_runs_under_the_units(boot, debs, directory):
     ("", True), ("one  two\nthree\n", True), ("…\ntwo th…\n", True), ("one two\n", False), ("…\nfour\n", False)])
 def test_a_page_may_shorten_output_only_where_it_says_so(shown, is_match):
     assert bool(matches(shown, "one two three\n")) == is_match
+
+
+def test_config_check_reads_as_the_service_before_its_first_start(boot, debs):
+    machine = boot("c1")["c1"]
+    type_at(machine, debs, "apt install -y ./gotunnel-{common,server}_*.deb")
+    machine.run("sh", "-ec", 'umask 077; echo "server: {token: $(gotunnelctl token new)}" >/etc/gotunnel/server.yaml')
+    refused = machine.attempt("gotunnelctl", "config", "check")
+    assert refused.returncode == 78 and "the service runs as gotunnel" in refused.stderr

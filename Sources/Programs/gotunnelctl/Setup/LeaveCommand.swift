@@ -35,6 +35,9 @@ struct Leave: MachineCommand {
 
     @OptionGroup var options: SetupOptions
 
+    private static let twoRoles = SetupError(
+        .usage, "this machine is both a controller and a worker; pass --controller or --worker")
+
     func run() async throws {
         let report = SetupReport(options)
         if try await hasOnlyBegunARestore() {
@@ -85,10 +88,12 @@ struct Leave: MachineCommand {
     /// Only the restore's journal knows which of the files are the backup's.
     private func hasOnlyBegunARestore() async throws -> Bool {
         guard side != .worker, options.instance == nil else { return false }
-        let server: Installation = try await options.inspect(.server)
-        guard !server.hasClusterState, UndoPlan.isDue(on: server.machine) else { return false }
-        if side == .controller { return true }
-        return try await options.inspect(.client).configuration == nil
+        let server: Installation = try await options.inspect(.server).asIfFinished
+        guard server.record == nil, !server.isWrittenByHand, !server.hasClusterState, UndoPlan.isDue(on: server.machine) else {
+            return false
+        }
+        if side == nil, try await options.inspect(.client).configuration != nil { throw Self.twoRoles }
+        return true
     }
 
     /// The files may have been deleted by hand, which leaves the node network in the kernel.
@@ -110,9 +115,7 @@ struct Leave: MachineCommand {
         let both = [try await options.inspect(.server), try await options.inspect(.client)].map(\.asIfFinished)
         // A role that cannot be inspected is not chosen unasked.
         let ours = both.filter { (try? LeavePlan.isNeeded($0)) ?? false }
-        guard ours.count < 2 else {
-            throw SetupError(.usage, "this machine is both a controller and a worker; pass --controller or --worker")
-        }
+        guard ours.count < 2 else { throw Self.twoRoles }
         return ours.first ?? both.first { $0.configuration != nil }
     }
 

@@ -100,6 +100,11 @@ package enum ControllerSteps {
         } else if isLast, mode.apiserver != nil {
             removal.steps.append(.task(deletion) { .skipped("that needs an administrator: run kubectl delete -f rbac.yaml") })
         }
+        if !isLast, !existing.hasClusterState, existing.record?.origin == nil {
+            let reason: String =
+                "other controllers may use it; if there are none, run kubectl -n kube-system delete serviceaccount gotunnel"
+            removal.steps.append(.task(deletion) { .skipped(reason) })
+        }
         let isOperators: Bool = if let credential { !credential.text.hasPrefix(ServerAccount.kubeconfigHeader) } else { false }
         return ExtraSteps(
             first: ControlPlane.confirmation(removal.changes),
@@ -120,8 +125,7 @@ package enum ControllerSteps {
             .task("write \(cluster.machine.secret(ServerCredential.secretName))", cluster.credential.writeKubeconfig),
         ])
         // An administrator's kubeconfig may have another cluster as its current context.
-        let hasCredential: Bool = FileManager.default.fileExists(atPath: cluster.machine.secret(ServerCredential.secretName))
-        if let apiserver = cluster.distantApiserver, !hasCredential || existing.unfinished != nil {
+        if let apiserver = cluster.distantApiserver, !self.uses(apiserver, existing) {
             let details: String =
                 "\(cluster.kubectl.kubeconfig) leads to the apiserver at \(apiserver), which seems to be on another machine. Its "
                 + "cluster gets the read-only ServiceAccount kube-system/gotunnel."
@@ -139,6 +143,13 @@ package enum ControllerSteps {
         steps.warnings += try await cluster.warnings() + ControllerHazards(existing, mode: mode).find().map(\.warning)
         let range: CIDR = network.cidr.flatMap { CIDR($0) } ?? NodeNetworkSettings.defaultCIDR
         return try await steps + CNISteps(kubectl: cluster.kubectl).setUp(nodeCIDR: range)
+    }
+
+    /// A configuration that was written by hand has no record of its apiserver.
+    private static func uses(_ apiserver: HostPort, _ existing: Installation) -> Bool {
+        if let record = existing.record { return record.apiserver?.address == apiserver.description }
+        let credential: String = existing.machine.secret(ServerCredential.secretName)
+        return existing.unfinished == nil && FileManager.default.fileExists(atPath: credential)
     }
 
     /// Empty unless an earlier run has set up the egress selector.

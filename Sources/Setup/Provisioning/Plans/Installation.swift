@@ -77,10 +77,15 @@ package struct Installation: Sendable {
 
     private static func read(_ role: Role, on machine: Machine) throws -> Installation {
         var found = Installation(role, on: machine)
+        found.hasClusterState = FileChanges.exists("\(machine.stateDirectory(of: role))/cluster.state")
+        found.isRunning = UnixSocket.probe(machine.adminSocket(of: role)) == .live
         found.record = try found.readRecord(at: machine.record(of: role))
         found.configuration = try FileChanges.read(found.configurationPath).map(Self.text)
-        if found.record == nil, found.configuration?.hasPrefix(ConfigurationText.signature) ?? true {
-            found.unfinished = try found.readRecord(at: machine.unfinishedRecord(of: role))
+        if found.record == nil, !found.isWrittenByHand {
+            let begun: SetupRecord? = try found.readRecord(at: machine.unfinishedRecord(of: role))
+            // Once the operator has started the daemon all the same, others depend on its name and its files.
+            let hasRun: Bool = found.configuration != nil && (found.hasClusterState || found.isRunning)
+            if hasRun { found.record = begun } else { found.unfinished = begun }
         }
         for path in try DropIns.paths(of: found.configurationPath, in: SystemFiles()) {
             found.dropIns[path] = try FileChanges.read(path).map(Self.text)
@@ -90,8 +95,6 @@ package struct Installation: Sendable {
             found.proxyPassword = try FileChanges.read(machine.proxyPassword).map { Secret($0.text.filter { !$0.isNewline }) }
         }
         found.pendingJoin = try FileChanges.read(machine.pendingJoin(of: role))?.text
-        found.hasClusterState = FileChanges.exists("\(machine.stateDirectory(of: role))/cluster.state")
-        found.isRunning = UnixSocket.probe(machine.adminSocket(of: role)) == .live
         return found
     }
 
@@ -109,6 +112,9 @@ package struct Installation: Sendable {
         finished.record = record ?? unfinished
         return finished
     }
+
+    /// Whether a configuration exists that does not begin as those of the setup commands do.
+    package var isWrittenByHand: Bool { configuration.map { !$0.hasPrefix(ConfigurationText.signature) } ?? false }
 
     /// Whether a configuration exists that no setup command is known to have written.
     var hasForeignConfiguration: Bool { configuration != nil && record == nil && unfinished == nil }

@@ -176,7 +176,8 @@ package struct SetupPlan: Sendable {
         // The record comes after all other files: once it exists, a second run does not ask the servers again.
         steps += extra
         steps.append(.file(machine.record(of: role), contents: try record.text, mode: 0o644, ifDifferent: .replace))
-        if existing.record == nil { steps.append(.remove(machine.unfinishedRecord(of: role))) }
+        let unfinished: String = machine.unfinishedRecord(of: role)
+        if existing.record == nil || FileChanges.exists(unfinished) { steps.append(.remove(unfinished)) }
         if existing.pendingJoin != nil, !replacesToken { steps.append(.remove(machine.pendingJoin(of: role))) }
         return steps
     }
@@ -188,7 +189,9 @@ package struct SetupPlan: Sendable {
         let machine: Machine = existing.machine
         var leftovers: [String] = []
         if let earlier = existing.unfinished {
-            leftovers = machine.furtherSecrets(of: earlier)
+            let needed: [String] = machine.furtherSecrets(of: record)
+            leftovers = machine.furtherSecrets(of: earlier).filter { !needed.contains($0) }
+            leftovers.append(machine.lowPortDropIn(of: existing.role))
             if existing.role == .server {
                 let directory: String = existing.stateDirectory
                 leftovers += ["\(directory)/\(BootstrapPermit.fileName)"] + InitDefault.allCases.map { $0.marker(in: directory) }

@@ -37,6 +37,7 @@ struct FileChanges {
     }
 
     mutating func write(_ contents: String, to path: String, mode: UInt32, ifDifferent: Step.Conflict) throws -> Outcome {
+        removeTemporaries(of: path)
         let old = try Self.read(path)
         if old?.text == contents { return .unchanged }
         if old != nil, ifDifferent == .keep { return .skipped("kept the existing file") }
@@ -87,13 +88,7 @@ struct FileChanges {
     }
 
     mutating func remove(_ path: String) throws -> Outcome {
-        // A write that was killed has left its temporary file, which may hold a secret.
-        let directory: String = Self.parent(of: path)
-        // A directory that cannot be listed is reported below, if the file is there.
-        let siblings: [String] = isDryRun ? [] : (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        for name in siblings where "\(directory)/\(name)".wholeMatch(of: /(.+)\.new-[0-9a-f]{8,16}/)?.1 == path[...] {
-            unlink("\(directory)/\(name)")
-        }
+        removeTemporaries(of: path)
         guard Self.exists(path) else { return .unchanged }
         return try change { try Self.check((try? FileManager.default.removeItem(atPath: path)) != nil, "remove", path) }
     }
@@ -124,6 +119,16 @@ struct FileChanges {
                 try StateFile.write(bytes, to: path, mode: status.st_mode & 0o777)
                 try Self.check(chown(path, status.st_uid, status.st_gid) == 0, "keep the owner of", path)
             }
+        }
+    }
+
+    /// A write that was killed has left its temporary file, which may hold a secret.
+    private func removeTemporaries(of path: String) {
+        let directory: String = Self.parent(of: path)
+        // The step itself reports a directory that cannot be used.
+        guard !isDryRun, let names = try? FileManager.default.contentsOfDirectory(atPath: directory) else { return }
+        for name in names where "\(directory)/\(name)".wholeMatch(of: /(.+)\.new-[0-9a-f]{8,16}/)?.1 == path[...] {
+            unlink("\(directory)/\(name)")
         }
     }
 
