@@ -26,7 +26,7 @@ from support.doctor import doctor
 from support.processes import new_world
 
 from .overlay import DAEMONS, OFF, ON, add_overlay, damage, wait_for_long_packets
-from .world import LAN, LAN_IPV6, ORDINARY, SERVERS, WORKERS, DualStackWorld
+from .world import HOME, LAN, LAN_IPV6, ORDINARY, SERVERS, WORKERS, DualStackWorld
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "ethtool")]
 
@@ -85,6 +85,22 @@ def test_udp_answers_return_by_the_controller_that_has_forwarded_their_call(site
             server.sendto(name * 1_500, caller)
         answers = [caller.recvfrom(4_000) for caller in callers]
         assert [(text, sender[:2]) for text, sender in answers] == [(name.encode() * 1_500, worker) for name in SERVERS]
+
+
+def test_a_node_without_gotunnel_is_answered_through_dnat_to_the_workers_other_address(site):
+    run(ORDINARY, f"ip route replace 198.19.0.0/16 via {LAN['c1']}")
+    run("w1", f"""nft table ip service {{ chain in {{ type nat hook prerouting priority -100 ;
+        udp dport 30053 dnat to {HOME}:5360 ; }} ; }}""")
+    with network_namespace("w1"):
+        server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    with server, connect(ORDINARY, site.node("w1"), 30053, socket.SOCK_DGRAM) as caller:
+        server.settimeout(TIMEOUT)
+        server.bind((HOME, 5360))
+        caller.send(b"?")
+        server.sendto(*server.recvfrom(10))
+        assert caller.recv(10) == b"?"
+    run("w1", "nft delete table ip service")
+    run(ORDINARY, "ip route delete 198.19.0.0/16")
 
 
 def test_no_overlay_leaves_for_another_address_of_a_worker(site):

@@ -40,7 +40,9 @@ extension NodeRules {
         let remembering: [Ruleset.Rule] = self.each { family in
             let callers = Ruleset.NamedSet("partial_hosts", family.family, ranges: family.list.ways.partial.map { CIDR($0) })
             guard callers.count != 0 else { return [] }
-            return [[.inputInterface(self.device), .source(in: callers), .rememberCall(in: family.calls(at: 0))]]
+            // After DNAT to another address of the machine, the answer has to come from that one.
+            let call: Ruleset.Rule = [.inputInterface(self.device), .source(in: callers), .destination(in: family.own)]
+            return [call + [.rememberCall(in: family.calls(at: 0))]]
         }
         guard !remembering.isEmpty else { return [] }
         return [[.fromResponder, .return]] + AdmittedTraffic.overlays.map { $0.match + [.return] } + remembering
