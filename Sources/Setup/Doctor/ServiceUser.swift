@@ -1,5 +1,6 @@
 import Daemon
 import Glibc
+import Identity
 import Settings
 import Support
 
@@ -11,14 +12,15 @@ package struct ServiceUser: Sendable {
     let groups: [gid_t]
 
     /// Nil for root, and for a file that no packaged unit reads.
-    /// - Parameter stateDirectory: its owner counts if something else than the unit has run the daemon.
+    /// - Parameter stateDirectory: the owner of the daemon's own file there counts if something else than the unit has run it.
     package static func reading(_ config: String, stateDirectory: String) async -> ServiceUser? {
         guard let unit = SystemdUnit(reading: config) else { return nil }
         let properties: [String: String] = await unit.properties(
             ["ActiveState", "UnitFileState", "User", "Group", "SupplementaryGroups", "AmbientCapabilities"], timeout: .seconds(5))
         let isInUse: Bool = properties["ActiveState"] == "active" || properties["UnitFileState"] == "enabled"
-        var directory = stat()
-        if !isInUse, stat(stateDirectory, &directory) == 0, case let owner = ServiceUser("\(directory.st_uid)"),
+        var file = stat()
+        if !isInUse, stat("\(stateDirectory)/\(InstallationID.fileName)", &file) == 0,
+            case let owner = ServiceUser("\(file.st_uid)"),
             owner?.name != properties["User"]
         {
             return owner

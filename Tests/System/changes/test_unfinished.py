@@ -106,7 +106,8 @@ def test_leave_after_restore_keeps_what_the_operator_has_written_since(cluster):
         make_room()
         assert files(machine) == ["etc/gotunnel/server.restored"]
         machine.configuration.write_text("server: {}\n")
-        assert "was not written by gotunnelctl" in cluster.type("new", "leave").stderr
+        assert "restore --undo" in cluster.type("new", "leave").stderr
+        assert machine.configuration.exists()
 
 
 def test_a_controller_that_was_started_before_init_had_finished_keeps_its_name(cluster):

@@ -142,5 +142,7 @@ def test_config_check_reads_as_the_service_before_its_first_start(boot, debs):
     machine = boot("c1")["c1"]
     type_at(machine, debs, "apt install -y ./gotunnel-{common,server}_*.deb")
     machine.run("sh", "-ec", 'umask 077; echo "server: {token: $(gotunnelctl token new)}" >/etc/gotunnel/server.yaml')
+    # As `init` does.
+    machine.run("mkdir", "-p", "/var/lib/gotunnel/server")
     refused = machine.attempt("gotunnelctl", "config", "check")
     assert refused.returncode == 78 and "the service runs as gotunnel" in refused.stderr

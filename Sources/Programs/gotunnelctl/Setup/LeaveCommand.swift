@@ -89,10 +89,14 @@ struct Leave: MachineCommand {
     private func hasOnlyBegunARestore() async throws -> Bool {
         guard side != .worker, options.instance == nil else { return false }
         let server: Installation = try await options.inspect(.server).asIfFinished
-        guard server.record == nil, !server.isWrittenByHand, !server.hasClusterState, UndoPlan.isDue(on: server.machine) else {
-            return false
-        }
+        guard server.record == nil, !server.hasClusterState, UndoPlan.isDue(on: server.machine) else { return false }
         if side == nil, try await options.inspect(.client).configuration != nil { throw Self.twoRoles }
+        guard !server.isWrittenByHand else {
+            throw SetupError(
+                .configuration,
+                "a restore has not finished, and \(server.configurationPath) was not written by gotunnelctl; "
+                    + "if that file came from the backup, run gotunnelctl restore --undo, which deletes it")
+        }
         return true
     }
 
