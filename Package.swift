@@ -273,7 +273,7 @@ let package = Package(
             "MachineSetup", in: .setup,
             [
                 "Addresses", "AdminClient", "AdminModel", "Doctor", "Enrolment", "Identity", "KubernetesSetup", "Netlink",
-                "Provisioning", "Settings", "Support", "TunnelWire",
+                "Provisioning", "Settings", "Support", "TunnelWire", "NIOCore",
             ]),
         library(
             "Provisioning", in: .setup,

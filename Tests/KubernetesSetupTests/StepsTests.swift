@@ -45,7 +45,7 @@ import Testing
             let line = "KUBELET_EXTRA_ARGS=\"--root-dir=\(directory) --v=2 --node-ip=127.0.0.1\"\n"
             #expect(try self.machine.text(at: "/etc/default/kubelet") == "#KUBELET_EXTRA_ARGS=\n" + line)
         }
-        try await self.run(kubelet.undo())
+        try await self.run(kubelet.undo(node: "w1").all)
         #expect(try self.machine.text(at: "/etc/default/kubelet") == "#KUBELET_EXTRA_ARGS=\n")
         #expect(kubelet.warnings.first?.contains(dropIn) == true)
 
@@ -157,8 +157,8 @@ import Testing
             try await self.run(kubelet.setUp { try #require(NodeIP([address])) })
             #expect(try self.machine.text(at: file) == "KUBELET_EXTRA_ARGS=--node-ip=\(text) --v=2\n")
         }
-        try await self.run(kubelet.undo())
-        #expect(try self.machine.text(at: file) == original && kubelet.undo().isEmpty)
+        try await self.run(kubelet.undo(node: "w1").all)
+        #expect(try self.machine.text(at: file) == original && kubelet.undo(node: "w1").all.isEmpty)
     }
 
     @Test func theKubeletsUnitNamesItsFile() async throws {
@@ -168,7 +168,7 @@ import Testing
             "EnvironmentFile=-/etc/sysconfig/kubelet", at: "/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf")
         try await self.run(kubelet.setUp { try #require(NodeIP([address])) })
         #expect(try self.machine.text(at: "/etc/sysconfig/kubelet") == "KUBELET_EXTRA_ARGS=--node-ip=198.19.0.7\n")
-        try await self.run(kubelet.undo())
+        try await self.run(kubelet.undo(node: "w1").all)
         #expect(!self.machine.hasFile("/etc/sysconfig/kubelet"))
     }
 
@@ -192,4 +192,8 @@ import Testing
     func aNameThatResolvesOrIsInvalidGetsNoHostsLine(name: String) {
         #expect(WorkerSteps.join(self.machine, apiserverHost: name).before.isEmpty)
     }
+}
+
+extension ExtraSteps {
+    fileprivate var all: [Step] { self.before + self.after }
 }

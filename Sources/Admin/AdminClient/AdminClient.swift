@@ -68,6 +68,10 @@ package struct AdminClient: Sendable {
             "/v1/inquire", InquiryRequest(machine: machine, role: role, inquiry: inquiry), timeout: inquiry.timeout + .seconds(6))
     }
 
+    package func tryOverlay() async throws -> OverlayTrial {
+        try await post("/v1/try-overlay", [String: String](), timeout: .seconds(30))
+    }
+
     package func announce(_ request: AnnounceRequest) async throws -> AnnounceResult {
         try await post("/v1/announce", request, timeout: timeout)
     }

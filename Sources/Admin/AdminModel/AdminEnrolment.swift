@@ -28,6 +28,8 @@ package struct InviteRequest: Codable, Sendable {
     package var dial: String?
     /// The InternalIP of an ordinary Node.
     package var nodeIp: String?
+    /// False keeps its workers off the node network. True ends that, and makes a worker of an ordinary Node.
+    package var nodeAddress: Bool?
     /// For `gotunnelctl init`: only the first such request makes an invitation. Later ones return it while it is open, else 404.
     package var initial: Bool?
     /// Only check the request. The answer's `string` is empty.
@@ -97,6 +99,7 @@ package struct InvitationRow: Codable, Sendable, Equatable {
     package var ephemeralSeconds: UInt32?
     package var dial: String?
     package var nodeIp: String?
+    package var nodeAddress: Bool?
 
     package init(id: String, role: String, names: String, usesLeft: Int, expires: Timestamp) {
         self.id = id
@@ -119,6 +122,8 @@ package struct EnrolmentList: Codable, Sendable, Equatable {
         package var ephemeralSeconds: UInt32?
         package var dial: String?
         package var nodeIp: String?
+        /// False if it is kept off the node network; left out otherwise.
+        package var nodeAddress: Bool?
 
         package init(name: String, token: String, since: Timestamp) {
             self.name = name

@@ -27,6 +27,8 @@ package protocol AdminSource: Sendable {
     func ping(worker: String?) async throws -> [PingProbe]
     /// Asks a controller or a worker on behalf of `doctor`.
     func inquire(_ request: InquiryRequest) async throws -> InquiryAnswer
+    /// Has an overlay's packets sent between workers and the other Nodes.
+    func tryOverlay() async throws -> OverlayTrial
     /// Stops accepting new streams and lets open ones finish. Returns at once, or with `wait` when none is left or the drain
     /// has timed out.
     func drain(wait: Bool) async throws -> ActionResult
@@ -95,6 +97,8 @@ extension AdminSource {
     package func inquire(_ request: InquiryRequest) async throws -> InquiryAnswer {
         throw AdminError.notSupported("only a controller can ask another machine")
     }
+
+    package func tryOverlay() async throws -> OverlayTrial { throw AdminError.needsController }
 
     package func evict(client: String) async throws -> ActionResult {
         throw AdminError.needsController

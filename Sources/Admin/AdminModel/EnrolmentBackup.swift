@@ -14,6 +14,8 @@ package struct EnrolmentBackup: Codable, Sendable, Equatable {
         package var ephemeralSeconds: UInt32?
         package var dial: String?
         package var nodeIp: String?
+        /// False if it is kept off the node network.
+        package var nodeAddress: Bool?
 
         package init(name: String, token: String, key: Data, since: Timestamp) {
             self.name = name

@@ -30,6 +30,8 @@ package struct Inquiry: Codable, Sendable, Equatable {
         case unwatch
         /// Have a worker try each address at which it knows `server`.
         case dial
+        /// Have a controller connect from its node address to the Nodes without a daemon that the probes name.
+        case call
     }
 
     package static let probeLimit: Int = 64
@@ -51,7 +53,8 @@ package struct Inquiry: Codable, Sendable, Equatable {
 
     /// Such an inquiry fits into a frame. The longest address has 45 characters.
     package var isWithinLimits: Bool {
-        self.probes.count <= Self.probeLimit && self.probes.allSatisfy { $0.address.utf8.count <= 45 }
+        self.probes.count <= Self.probeLimit
+            && self.probes.allSatisfy { max($0.address.utf8.count, $0.source?.utf8.count ?? 0) <= 45 }
             && (self.server?.utf8.count ?? 0) <= 253
     }
 
@@ -98,6 +101,8 @@ package struct InquiryAnswer: Codable, Sendable, Equatable {
 
     /// Why the machine was not reached, or does not do it.
     package var refusal: String?
+    /// True if the refusal is only for the moment.
+    package var isBusy: Bool?
     package var checks: [Check]?
     /// One for each probe.
     package var outcomes: [Probe.Outcome]?
@@ -105,7 +110,13 @@ package struct InquiryAnswer: Codable, Sendable, Equatable {
     /// Empty for a daemon that dials no server.
     package var dials: [Dial]?
 
-    private enum CodingKeys: String, CodingKey { case refusal, checks, outcomes, trace, dials }
+    private enum CodingKeys: String, CodingKey { case refusal, isBusy, checks, outcomes, trace, dials }
+
+    package static func busy(with others: String) -> InquiryAnswer {
+        var answer = InquiryAnswer(refusal: "it is busy with other \(others)")
+        answer.isBusy = true
+        return answer
+    }
 
     package init(
         refusal: String? = nil, checks: [Check]? = nil, outcomes: [Probe.Outcome]? = nil, trace: TraceReport? = nil,

@@ -23,6 +23,8 @@ package struct NodeNetworkProblem: Codable, Sendable, Equatable {
         case offline
         /// A worker's Node has another InternalIP than its node address.
         case wrongInternalIP = "wrong_internal_ip"
+        /// A worker's `join` has not finished, so its Node keeps its own way to the cluster.
+        case onTrial = "on_trial"
         /// An ordinary Node's client is not linked, or reports a problem.
         case ordinaryNode = "ordinary_node"
         /// A control plane Node runs no server.

@@ -62,6 +62,9 @@ package struct NodeNetworkStatus: Codable, Sendable, Equatable {
         self.reason = reason
     }
 
+    /// Whether only packets from the node address enter the device.
+    package var isOnTrial: Bool { self.problems.contains { $0.kind == .onTrial } }
+
     /// What keeps a device that has its address from being `up`. A Node works without IPv6.
     package var interruption: NodeNetworkProblem? { self.problems.first { $0.kind == .notCarried && !$0.ipv6 } }
 }

@@ -43,6 +43,8 @@ package struct NodeRow: Codable, Sendable, Equatable {
     package var forwarded: [String]?
     /// Only a worker has it.
     package var lastSeen: Timestamp?
+    /// True if its client runs on a Node that has its own InternalIP, and not a node address; left out otherwise.
+    package var ordinary: Bool?
     /// The worst comes first.
     package var findings: [ReportedFinding] = []
     /// Whether its first finding is about a route to it. This serves the filter, and is not in the JSON.
@@ -50,7 +52,7 @@ package struct NodeRow: Codable, Sendable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case name, role, state, vote, nodeAddress, path, version, build, addr, rttSeconds, controllers, forwarded, lastSeen
-        case findings
+        case ordinary, findings
     }
 
     package init(name: String, role: Role, state: State) {

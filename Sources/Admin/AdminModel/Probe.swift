@@ -7,6 +7,10 @@ package struct Probe: Codable, Hashable, Sendable {
         case echo
         /// A DNS query by UDP with the tag as its name.
         case dns
+        /// A datagram for an overlay's port, which the overlay's device discards. Only a trace shows that it has arrived.
+        case overlay
+        /// The same in the other direction, which a trace takes for its reply.
+        case overlayReply
     }
 
     package struct Outcome: Codable, Sendable, Equatable {
@@ -39,8 +43,12 @@ package struct Probe: Codable, Hashable, Sendable {
     /// The length of an echo's IP packet.
     package var size: UInt16?
     package var tag: UInt32
+    /// The address to send it from; nil leaves that to the route.
+    package var source: String?
 
-    private enum CodingKeys: String, CodingKey { case kind, address, port, size, tag }
+    private enum CodingKeys: String, CodingKey { case kind, address, port, size, tag, source }
+
+    package var isOverlay: Bool { self.kind == .overlay || self.kind == .overlayReply }
 
     package init(_ kind: Kind, address: String, port: UInt16 = 0, size: UInt16? = nil, tag: UInt32 = .random(in: Probe.tags)) {
         self.kind = kind

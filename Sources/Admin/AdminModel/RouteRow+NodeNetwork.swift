@@ -23,7 +23,9 @@ extension NodeAddressStatus.Carrier {
 extension NodeNetworkProblem.Kind {
     fileprivate var state: RouteRow.State {
         switch self {
-        case .sideEffect, .interfaceRole, .distantLANHost, .wrongInternalIP, .ordinaryNode, .noServer, .strayNode, .unknown: .ok
+        case .sideEffect, .interfaceRole, .distantLANHost, .wrongInternalIP, .onTrial, .ordinaryNode, .noServer, .strayNode,
+            .unknown:
+            .ok
         case .notCarried, .offline: .offline
         case .outOfReach, .refusedPort, .guarded, .refusedNeighbours, .refusedStrangers: .refused
         }

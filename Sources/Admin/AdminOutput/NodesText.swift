@@ -47,7 +47,7 @@ package enum NodesText {
 
     /// Says how the other Nodes can reach the workers. It is no finding, because a controller cannot see their routes by hand.
     package static func adviceOnOtherNodes(in rows: [NodeRow]) -> String? {
-        let hasNodeNetwork: Bool = rows.contains { $0.role == .worker && $0.nodeAddress != nil }
+        let hasNodeNetwork: Bool = rows.contains { $0.role == .worker && $0.ordinary == nil && $0.nodeAddress != nil }
         let others: [NodeRow] = rows.filter(\.isUnjoinedNode)
         guard hasNodeNetwork, let first = others.first, let address = first.nodeAddress else { return nil }
         let text: String =
@@ -66,7 +66,7 @@ package enum NodesText {
     private static func cell(_ column: Column, of row: NodeRow) -> String? {
         switch column {
         case .name: row.name
-        case .role: row.role.rawValue
+        case .role: Self.role(of: row)
         case .state: row.state.rawValue
         case .vote: row.vote?.rawValue
         case .nodeAddress: row.nodeAddress
@@ -83,7 +83,7 @@ package enum NodesText {
             text += label + String(repeating: " ", count: 14 - label.count) + PrintableText.clean(value, limit: 1_000) + "\n"
         }
         add("name", row.name)
-        add("role", row.role.rawValue)
+        add("role", Self.role(of: row))
         add("state", row.state.rawValue)
         add("vote", row.vote?.rawValue)
         add("node address", row.nodeAddress)
@@ -94,6 +94,8 @@ package enum NodesText {
         for finding in row.findings { add("finding", finding.text) }
         return text
     }
+
+    private static func role(of row: NodeRow) -> String { row.ordinary ?? false ? "ordinary" : row.role.rawValue }
 
     private static func version(of row: NodeRow) -> String? { row.version.map { Version.exact($0, build: row.build) } }
 }

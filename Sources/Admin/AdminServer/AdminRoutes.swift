@@ -143,6 +143,7 @@ struct AdminRoutes {
             wanted.machine = try Self.nameOrAddress(wanted.machine)
             return try await source.inquire(wanted)
         }
+        post("/v1/try-overlay", router, changesNothing: true) { _, _ in try await source.tryOverlay() }
         post("/v1/ping", router, changesNothing: true) { request, _ in
             let worker = try await body(PingRequest.self, of: request)?.worker
             return try await source.ping(worker: try worker.map(Self.nameOrAddress))

@@ -1,7 +1,18 @@
 import Addresses
 
-/// What a joining machine says about itself. It can only cause a refusal, so it need not be trusted.
+/// What a joining machine says about itself. It gains nothing by that, so it need not be trusted.
 package struct Applicant: Equatable, Sendable {
+    /// A Node that reaches the cluster without the tunnel.
+    package struct OwnNode: Equatable, Sendable {
+        let name: String
+        let address: IPAddress
+
+        package init(name: String, address: IPAddress) {
+            self.name = name
+            self.address = address
+        }
+    }
+
     /// The machine's InternalIP, if it is set up as an ordinary Node.
     package var nodeIP: IPAddress?
     /// Whether the machine retries after a temporary refusal.
@@ -9,6 +20,9 @@ package struct Applicant: Equatable, Sendable {
     /// The machine's own addresses, by which a server tells whether the Node of its name is this machine. Nil if there is nothing
     /// to tell: it will be no Node of this cluster, or it is a controller too.
     package var addresses: [IPAddress]?
+    package var wantsNodeNetwork: Bool = false
+    /// The Node that the server has recognised by those addresses. It is not sent.
+    package var ownNode: OwnNode?
 
     package static let addressLimit: Int = 64
 
@@ -18,12 +32,15 @@ package struct Applicant: Equatable, Sendable {
     }
 
     /// Throws if this enrolment would change the machine in a way that the operator has not stated.
-    func expect(_ place: WorkerPlace, for name: String) throws(EnrolmentError) {
-        if let nodeIP, place.nodeIP == nil {
+    func expect(_ machine: MachineRecord, for name: String, invitedBy invitation: InvitationRecord) throws(EnrolmentError) {
+        if self.wantsNodeNetwork, machine.isOffNodeNetwork {
+            throw EnrolmentError(.refused, MachineRecord.refusalOfNodeNetwork(for: name))
+        }
+        if let nodeIP, machine.place.nodeIP == nil, invitation.nodeAddress != .granted {
             throw EnrolmentError(
                 .refused,
                 "\(name) is set up as an ordinary Node, but is not enrolled as one: get an invitation with gotunnelctl invite "
-                    + "\(name) --replace --node-ip \(nodeIP), or run gotunnelctl leave first")
+                    + "\(name) --replace --node-ip \(nodeIP), or with --worker in place of --node-ip")
         }
     }
 }

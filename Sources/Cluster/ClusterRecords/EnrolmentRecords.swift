@@ -22,6 +22,10 @@ package enum RecordKind: String, CaseIterable, Sendable {
     case retired
     /// When a worker was removed. Until the record is deleted, no server reports that worker as missing.
     case removed
+    /// The `NodeMove` of a worker.
+    case move
+    /// The `ServerKeyRecord` of a removed server, with which it can learn of its removal and nothing else.
+    case departed
 
     package func key(_ name: String) -> String { "\(self.rawValue)/\(name)" }
 
@@ -40,6 +44,7 @@ package struct MachineRecord: Equatable, Sendable {
         static let hasNextKey = Flags(rawValue: 1)
         static let hasPlace = Flags(rawValue: 2)
         static let hasEphemeralStated = Flags(rawValue: 4)
+        static let isOffNodeNetwork = Flags(rawValue: 8)
     }
 
     package var key: AuthenticationKey
@@ -51,6 +56,12 @@ package struct MachineRecord: Equatable, Sendable {
     /// When the invitation was issued that stated that duration; nil if it is unknown.
     package var ephemeralStated: Timestamp?
     package var place = WorkerPlace()
+    /// Whether its invitation has kept it off the node network.
+    package var isOffNodeNetwork: Bool = false
+
+    package static func refusalOfNodeNetwork(for name: String) -> String {
+        "\(name) was invited with --no-node-network: join with that option, or after gotunnelctl invite \(name) --replace --worker"
+    }
 
     package init(key: AuthenticationKey, since: Timestamp) {
         self.key = key
@@ -64,6 +75,7 @@ package struct MachineRecord: Equatable, Sendable {
         guard let (seconds, rawFlags) = buffer.readMultipleIntegers(as: (UInt32, UInt8).self) else { return }
         let flags = Flags(rawValue: rawFlags)
         self.ephemeralSeconds = seconds == 0 ? nil : seconds
+        self.isOffNodeNetwork = flags.contains(.isOffNodeNetwork)
         if flags.contains(.hasNextKey) { self.nextKey = try? buffer.readKey() }
         if flags.contains(.hasPlace), let place = try? WorkerPlace(reading: &buffer) { self.place = place }
         if flags.contains(.hasEphemeralStated) { self.ephemeralStated = try? buffer.readTimestamp() }
@@ -83,6 +95,7 @@ package struct MachineRecord: Equatable, Sendable {
         if self.nextKey != nil { flags.insert(.hasNextKey) }
         if !self.place.isEmpty { flags.insert(.hasPlace) }
         if self.ephemeralStated != nil { flags.insert(.hasEphemeralStated) }
+        if self.isOffNodeNetwork { flags.insert(.isOffNodeNetwork) }
         if self.ephemeralSeconds != nil || !flags.isEmpty {
             buffer.writeMultipleIntegers(self.ephemeralSeconds ?? 0, flags.rawValue)
         }
@@ -169,6 +182,15 @@ package struct InvitationRecord: Equatable, Sendable {
         static let hasEphemeralStated = Flags(rawValue: 8)
         static let repeatsDial = Flags(rawValue: 16)
         static let repeatsNodeIP = Flags(rawValue: 32)
+        static let deniesNodeAddress = Flags(rawValue: 64)
+        static let grantsNodeAddress = Flags(rawValue: 128)
+    }
+
+    package enum NodeAddressTerm: Sendable {
+        /// `--no-node-network`.
+        case denied
+        /// `--worker`, which ends that denial, and makes a worker of an ordinary Node.
+        case granted
     }
 
     package var terms: InvitationTerms
@@ -186,6 +208,8 @@ package struct InvitationRecord: Equatable, Sendable {
     package var place = WorkerPlace()
     var repeatsDial: Bool = false
     var repeatsNodeIP: Bool = false
+    /// Nil leaves a worker as it is.
+    package var nodeAddress: NodeAddressTerm?
 
     package init(terms: InvitationTerms, key: AuthenticationKey, usesLeft: UInt32, replaces: Bool) {
         self.terms = terms
@@ -206,6 +230,8 @@ package struct InvitationRecord: Equatable, Sendable {
         if flags.contains(.hasEphemeralStated) { self.ephemeralStated = try? buffer.readTimestamp() }
         self.repeatsDial = flags.contains(.repeatsDial)
         self.repeatsNodeIP = flags.contains(.repeatsNodeIP)
+        if flags.contains(.deniesNodeAddress) { self.nodeAddress = .denied }
+        if flags.contains(.grantsNodeAddress) { self.nodeAddress = .granted }
         self.issuer = Issuer(reading: &buffer)
     }
 
@@ -220,6 +246,7 @@ package struct InvitationRecord: Equatable, Sendable {
         if self.ephemeralStated != nil { flags.insert(.hasEphemeralStated) }
         if self.repeatsDial { flags.insert(.repeatsDial) }
         if self.repeatsNodeIP { flags.insert(.repeatsNodeIP) }
+        if let nodeAddress { flags.insert(nodeAddress == .denied ? .deniesNodeAddress : .grantsNodeAddress) }
         buffer.writeMultipleIntegers(self.usesLeft, flags.rawValue)
         if let ephemeralSeconds { buffer.writeInteger(ephemeralSeconds) }
         self.place.write(into: &buffer)
@@ -241,7 +268,14 @@ package struct InvitationRecord: Equatable, Sendable {
         machine.nextKey = nil
         machine.since = now
         if let dial = self.place.dial, present == nil || !self.repeatsDial { machine.place.dial = dial }
-        if let nodeIP = self.place.nodeIP, present == nil || !self.repeatsNodeIP { machine.place.nodeIP = nodeIP }
+        if let nodeIP = self.place.nodeIP, present == nil || !self.repeatsNodeIP {
+            machine.place.nodeIP = nodeIP
+            machine.isOffNodeNetwork = false
+        }
+        if let nodeAddress {
+            machine.place.nodeIP = nil
+            machine.isOffNodeNetwork = nodeAddress == .denied
+        }
         if let ephemeralSeconds, self.ephemeralStated?.milliseconds ?? 0 >= machine.ephemeralStated?.milliseconds ?? 0 {
             machine.ephemeralSeconds = ephemeralSeconds
             machine.ephemeralStated = self.ephemeralStated
@@ -267,6 +301,8 @@ extension Records {
     package func invitation(_ id: String) -> InvitationRecord? { InvitationRecord(self[RecordKind.invitation.key(id)]) }
 
     package func serverKey(_ name: String) -> ServerKeyRecord? { ServerKeyRecord(self[RecordKind.server.key(name)]) }
+
+    package func departedKey(_ name: String) -> ServerKeyRecord? { ServerKeyRecord(self[RecordKind.departed.key(name)]) }
 
     /// Sorted.
     package func names(of kind: RecordKind) -> [String] { self.keys(in: kind.rawValue).compactMap(kind.name).sorted() }

@@ -82,12 +82,19 @@ extension RecordTransaction {
         let worker: MachineRecord? = self.records.worker(name)
         // With the quarantine, an autoscaler would use up the range, and an ordinary Node would count as the worker that it was.
         if worker?.ephemeralSeconds != nil || worker?.place.nodeIP != nil {
-            self.write(key, nil)
-            self.write(Self.key(of: record.address), nil)
+            self.deleteAddress(ofWorker: name)
         } else if record.released == nil {
             self.write(key, NodeAddressRecord(address: record.address, released: self.now).bytes)
         }
         return record.released == nil
+    }
+
+    /// Frees it without a quarantine.
+    mutating func deleteAddress(ofWorker name: String) {
+        let key: String = AddressHolder.worker(name).key
+        guard let record = NodeAddressRecord(self.read(key)) else { return }
+        self.write(key, nil)
+        self.write(Self.key(of: record.address), nil)
     }
 
     /// Puts a former controller's address into quarantine.

@@ -58,7 +58,8 @@ extension RecordTransaction {
         let new = WorkerPlace(
             dial: place.dial == present.dial ? nil : place.dial, nodeIP: place.nodeIP == present.nodeIP ? nil : place.nodeIP)
         guard !new.isEmpty else { return }
-        if new.nodeIP != nil, let address = self.records.nodeAddress(of: .worker(name)) {
+        let goesBack: Bool = new.nodeIP == self.records.move(of: name)?.ownAddress
+        if new.nodeIP != nil, !goesBack, let address = self.records.nodeAddress(of: .worker(name)) {
             throw EnrolmentError(.refused, "\(name) has the node address \(address): run gotunnelctl leave on it first")
         }
         if let (address, other) = PlaceHolders(self.records).holder(of: new), other != name {

@@ -9,10 +9,11 @@ extension RecordTransaction {
     /// - Returns: false if it has to be repeated, because more of its invitations are left.
     package mutating func retire(controller name: String, as former: FormerController) -> Bool {
         if case .removed = former.fate {
-            let deletion = self.deleteInvitations(limit: Self.batchLimit - 2) {
+            let deletion = self.deleteInvitations(limit: Self.batchLimit - 4) {
                 $0.terms.role == .controller && $0.terms.names.description == name
             }
             guard deletion.isComplete else { return false }
+            if let key = self.records.serverKey(name) { self.write(RecordKind.departed.key(name), key.bytes) }
         }
         self.completeJoin(ofController: name)
         self.write(RecordKind.server.key(name), nil)
@@ -25,6 +26,7 @@ extension RecordTransaction {
     package mutating func reinstate(controller name: String) {
         guard self.voters.contains(name) else { return }
         self.write(FormerController.key(name), nil)
+        self.write(RecordKind.departed.key(name), nil)
     }
 
     package mutating func noteRemoval(ofWorker name: String) {

@@ -5,6 +5,15 @@ import NIOCore
 /// them until it is locked out.
 extension RecordTransaction {
     private static let generationKey = "rotation/generation"
+    fileprivate static let dueKey = "rotation/due"
+
+    /// A controller that knows the secret is being removed.
+    package mutating func requireRotation(without controller: String) { self.write(Self.dueKey, Array(controller.utf8)) }
+
+    /// - Parameter controller: the value of `rotationIsDue` when the rotation began. A later removal needs another.
+    package mutating func completeRotation(without controller: String) {
+        if self.read(Self.dueKey) == Array(controller.utf8) { self.write(Self.dueKey, nil) }
+    }
 
     package mutating func publish(_ key: ServerKeyRecord, of server: String) {
         self.write(RecordKind.server.key(server), key.bytes)
@@ -34,4 +43,9 @@ extension RecordTransaction {
         for key in keys.prefix(room) { self.write(key, nil) }
         return keys.count <= room
     }
+}
+
+extension Records {
+    /// The last controller that was removed and still knows the cluster secret; nil if there is none.
+    package var rotationIsDue: String? { self[RecordTransaction.dueKey].map { String(decoding: $0, as: UTF8.self) } }
 }

@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import Identity
 import Settings
@@ -15,7 +16,7 @@ package struct RecordTransaction {
     private var touched: [String: RecordWrite] = [:]
 
     /// Records that one operation deletes or adds in bulk.
-    static let batchLimit = RecordLimits.transaction - 3
+    static let batchLimit = RecordLimits.transaction - 4
     /// Holds the id of the invitation that `gotunnelctl init` has made.
     private static let initialInvitationKey: String = "init/invitation"
 
@@ -41,7 +42,8 @@ package struct RecordTransaction {
         var superseded: RecordChanges = [:]
         if let name = invitation.worker {
             let present: WorkerPlace = MachineRecord(self.read(RecordKind.worker.key(name)))?.place ?? WorkerPlace()
-            invitation.place = WorkerPlace(dial: draft.place.dial ?? present.dial, nodeIP: draft.place.nodeIP ?? present.nodeIP)
+            let keptNodeIP: IPAddress? = draft.nodeAddress == nil ? present.nodeIP : nil
+            invitation.place = WorkerPlace(dial: draft.place.dial ?? present.dial, nodeIP: draft.place.nodeIP ?? keptNodeIP)
             invitation.repeatsDial = invitation.place.dial != draft.place.dial
             invitation.repeatsNodeIP = invitation.place.nodeIP != draft.place.nodeIP
             try self.expectAvailable(invitation.place, for: name, having: present)
@@ -94,9 +96,10 @@ package struct RecordTransaction {
         let kept: AuthenticationKey? = terms.role == .worker ? currentID.flatMap { old?.key(withID: $0) } : nil
         var machine: MachineRecord = invitation.enrolment(with: kept ?? credential, over: old, at: self.now)
         machine.nextKey = kept == nil ? nil : credential
-        try applicant.expect(machine.place, for: name)
+        try applicant.expect(machine, for: name, invitedBy: invitation)
         try self.expectAvailable(machine.place, for: name, having: old?.place ?? WorkerPlace())
         try self.add(machineKey, machine.bytes)
+        if terms.role == .worker { self.noteJoin(of: name, as: machine, over: old, by: applicant) }
         invitation.usesLeft -= 1
         self.write(invitationKey, invitation.bytes)
         return machine.place
@@ -136,6 +139,7 @@ package struct RecordTransaction {
         revocation.isWorker = self.read(RecordKind.worker.key(name)) != nil
         self.write(RecordKind.worker.key(name), nil)
         revocation.hadAddress = self.releaseAddress(ofWorker: name)
+        self.noteRevocation(ofWorker: name)
         return revocation
     }
 
@@ -157,6 +161,7 @@ package struct RecordTransaction {
         guard let machine = MachineRecord(self.read(key)), machine.accepts(credential) else { return false }
         self.write(key, nil)
         self.releaseAddress(ofWorker: name)
+        self.noteDeparture(ofWorker: name)
         return true
     }
 

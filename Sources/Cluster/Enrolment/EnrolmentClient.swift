@@ -59,7 +59,8 @@ package struct EnrolmentClient: Sendable {
     ) async throws(EnrolmentError) -> JoinAnswer {
         var request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
         request.body.writeWireText(current?.id ?? "")
-        request.body.writeMultipleIntegers(applicant.nodeIP?.ipv4 ?? 0, UInt8(flags: applicant.waits, applicant.addresses != nil))
+        request.body.writeMultipleIntegers(
+            applicant.nodeIP?.ipv4 ?? 0, UInt8(flags: applicant.waits, applicant.addresses != nil, applicant.wantsNodeNetwork))
         if let addresses = applicant.addresses?.prefix(Applicant.addressLimit) {
             request.body.writeInteger(UInt8(addresses.count))
             for address in addresses { request.body.writeBytes([UInt8(address.bytes.count)] + address.bytes) }
@@ -68,10 +69,7 @@ package struct EnrolmentClient: Sendable {
         let body = try await Self.send(request, over: link, to: invitation.addresses + further) {
             Self.explain(invitation, unknownTo: $0)
         }.body
-        guard let answer = try? JSONDecoder().decode(JoinAnswer.self, from: Data(body.readableBytesView)) else {
-            throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
-        }
-        return answer
+        return try Self.decode(body)
     }
 
     /// Ends the token that `credential` replaces, by a join that `credential` itself authenticates. False if there is none.
@@ -89,21 +87,14 @@ package struct EnrolmentClient: Sendable {
 
     /// Revokes this worker's own credential. Throws `refused` if it is not an enrolled one, or no longer.
     package func leave(name: String, credential: Token, addresses: [PeerAddress]) async throws(EnrolmentError) {
-        let link = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
-        _ = try await Self.send(LinkRequest(.leave), over: link, to: addresses) { _ in
-            "the servers no longer accept the token of \(name)"
-        }
+        _ = try await self.ask(LinkRequest(.leave), name: name, credential: credential, addresses: addresses)
     }
 
     /// The processes that are linked under this worker's name.
     package func sessions(
         name: String, credential: Token, addresses: [PeerAddress]
     ) async throws(EnrolmentError) -> [WorkerSession] {
-        let link = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
-        let body = try await Self.send(LinkRequest(.listSessions), over: link, to: addresses) { _ in
-            "the servers no longer accept the token of \(name)"
-        }.body
-        return (try? JSONDecoder().decode([WorkerSession].self, from: Data(body.readableBytesView))) ?? []
+        try Self.decode(await self.ask(LinkRequest(.listSessions), name: name, credential: credential, addresses: addresses))
     }
 
     /// Has a server connect to this worker through the node network.
@@ -111,13 +102,22 @@ package struct EnrolmentClient: Sendable {
     package func callBack(
         name: String, credential: Token, addresses: [PeerAddress], tag: UInt32
     ) async throws(EnrolmentError) -> CallBack {
+        let request = LinkRequest(.callBack, body: ByteBuffer(integer: tag))
+        return try Self.decode(await self.ask(request, name: name, credential: credential, addresses: addresses))
+    }
+
+    /// Sends a request that a worker's own token authenticates, and returns the body of the answer.
+    package func ask(
+        _ request: LinkRequest, name: String, credential: Token, addresses: [PeerAddress]
+    ) async throws(EnrolmentError) -> ByteBuffer {
         let link: RequestLink = self.link(name: name, key: AuthenticationKey(credential, for: .clientToken))
-        let body: ByteBuffer = try await Self.send(
-            LinkRequest(.callBack, body: ByteBuffer(integer: tag)), over: link, to: addresses
-        ) { _ in
-            "the servers no longer accept the token of \(name)"
-        }.body
-        guard let answer = try? JSONDecoder().decode(CallBack.self, from: Data(body.readableBytesView)) else {
+        return try await Self.send(request, over: link, to: addresses) { _ in "the servers no longer accept the token of \(name)"
+        }
+        .body
+    }
+
+    package static func decode<Answer: Decodable>(_ body: ByteBuffer) throws(EnrolmentError) -> Answer {
+        guard let answer = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView)) else {
             throw EnrolmentError(.unanswered, "the server's answer is invalid: run the same version on both machines")
         }
         return answer
@@ -217,6 +217,7 @@ extension LinkRequest {
             let (nodeIP, flags) = body.readMultipleIntegers(as: (UInt32, UInt8).self)
         else { return Applicant() }
         var applicant = Applicant(nodeIP: nodeIP == 0 ? nil : IPAddress(ipv4: nodeIP), waits: flags & 1 != 0)
+        applicant.wantsNodeNetwork = flags & 4 != 0
         guard flags & 2 != 0, let count = body.readInteger(as: UInt8.self) else { return applicant }
         applicant.addresses = (0..<count).compactMap { _ in
             body.readLengthPrefixedSlice(as: UInt8.self).flatMap { IPAddress(packed: $0.readableBytesView) }

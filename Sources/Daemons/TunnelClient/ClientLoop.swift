@@ -210,7 +210,10 @@ package final class ClientLoop: ServerLinksDelegate {
 
     func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort]) {
         if let cluster { self.destinations.podCIDRs = cluster.podCIDRs }
-        self.interception?.update(announced: cluster?.apiserver, pinned: self.links.packets?.pinnedApiservers ?? [], links: links)
+        let packets: ClientPackets? = self.links.packets
+        self.interception?.update(
+            announced: cluster?.apiserver, pinned: packets?.pinnedApiservers ?? [], sources: packets?.interceptedSources,
+            links: links)
     }
 
     private func refuse(_ id: StreamID, _ refusal: Refusal, _ open: Open, _ session: SessionDriver) {

@@ -14,6 +14,8 @@ package struct InterceptPlan: Sendable, Equatable {
     package var announced: [HostPort]?
     /// The addresses in `announced` for which no other apiserver may stand in.
     package var pinned: Set<HostPort> = []
+    /// While a worker is on trial, only the connections from these IPv4 addresses are intercepted.
+    package var sources: [IPAddress]?
     /// The addresses at which the client dials its servers.
     package var links: [HostPort] = []
     /// The last good answer for each name, kept while the resolver fails; empty for a name that never had one.

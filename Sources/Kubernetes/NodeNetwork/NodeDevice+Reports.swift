@@ -21,6 +21,15 @@ extension NodeDevice {
     package var lans: LANs { self.applied?.plan.lans ?? LANs() }
     package var sharedAddresses: [IPAddress] { self.applied?.plan.sharedAddresses ?? [] }
 
+    /// The UDP ports of the CNI's overlay on this machine. Before it has a CNI, that of the usual one is assumed.
+    package var overlayPorts: [Int] {
+        guard let plan = self.applied?.plan else { return [] }
+        guard plan.roles.entries.contains(where: { $0.role == .pods && $0.isConnected }) else {
+            return [AdmittedTraffic.overlayPorts[0]]
+        }
+        return plan.overlayDevices.compactMap(\.traffic.ports?.lowerBound).withoutDuplicates()
+    }
+
     /// For `status`: the interfaces that have an address or a router; nil while the device is down.
     package var interfaces: [InterfaceStatus]? {
         self.applied?.plan.roles.entries.filter(\.isConnected).map {
@@ -129,7 +138,7 @@ extension NodeAssignment {
         switch self.kind {
         case .controller: .controller
         case .ordinaryNode: .ordinaryNode
-        case .worker: .worker
+        case .worker, .onTrial: .worker
         }
     }
 }

@@ -113,12 +113,12 @@ struct ObstacleText {
     }
 
     /// Such as `TCP 10.0.0.11 > 198.19.0.1:10250`. A reply has the port that matters at its source.
-    static func describe(_ packet: TraceEvent.Packet, _ label: TraceRules.Label) -> String {
+    static func describe(_ packet: TraceEvent.Packet, _ label: TraceRules.Label, isOverlayProbe: Bool = false) -> String {
         let name: String = Statement.Transport(rawValue: packet.transport).map { "\($0)".uppercased() } ?? "IP"
         func text(_ address: some CustomStringConvertible, _ port: Int) -> String {
             port == 0 ? "\(address)" : packet.source.isIPv6 ? "[\(address)]:\(port)" : "\(address):\(port)"
         }
-        let isReply: Bool = !label.isWrapped && [.reply, .laterReply].contains(label.leg)
+        let isReply: Bool = !label.isWrapped && [.reply, .laterReply].contains(label.leg) && !isOverlayProbe
         let source: String = text(packet.source, isReply ? packet.sourcePort : 0)
         return "\(name) \(source) > \(text(packet.destination, isReply ? 0 : packet.destinationPort))"
     }

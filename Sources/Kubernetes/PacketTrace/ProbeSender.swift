@@ -27,10 +27,11 @@ package struct ProbeSender: Sendable {
 
     /// Whether the kernel would send it into the tunnel or the CNI's overlay, and so not into this machine's own network.
     package static func staysInCluster(_ probe: Probe) -> Bool {
-        var flow = Route.Flow()
-        flow.tcpPort = Int(probe.port)
+        var flow = Route.Flow(source: probe.source.flatMap { IPAddress($0) }, udpPort: probe.isOverlay ? Int(probe.port) : nil)
+        if !probe.isOverlay { flow.tcpPort = Int(probe.port) }
         // What the kernel cannot be asked about is not sent.
-        guard probe.kind == .tcp, let address = IPAddress(probe.address), let route = try? Route.lookUp(address, flow),
+        guard probe.kind == .tcp || probe.isOverlay, let address = IPAddress(probe.address),
+            let route = try? Route.lookUp(address, flow),
             let interface = try? Interface.all().first(where: { $0.index == route.interface })
         else { return false }
         // Another VXLAN or WireGuard device may lead to the owner's own network.
@@ -44,11 +45,15 @@ package struct ProbeSender: Sendable {
         let descriptor: CInt =
             switch probe.kind {
             case .tcp: self.open(target.protocol.rawValue, SOCK_STREAM, 0)
-            case .dns: self.open(target.protocol.rawValue, SOCK_DGRAM, 0)
+            case .dns, .overlay, .overlayReply: self.open(target.protocol.rawValue, SOCK_DGRAM, 0)
             case .echo: self.open(target.protocol.rawValue, SOCK_RAW, CInt(probe.isIPv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP))
             }
         guard descriptor >= 0, fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0 else {
             return Probe.Outcome(.untried, "cannot open a socket")
+        }
+        guard probe.source.map({ Self.bind(descriptor, to: $0) }) ?? true else {
+            close(descriptor)
+            return Probe.Outcome(.untried, "this machine does not have its source address")
         }
         if probe.kind == .tcp { Self.setInitialSequenceNumber(probe.tag, on: descriptor) }
         let code: CInt = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
@@ -58,6 +63,11 @@ package struct ProbeSender: Sendable {
         if outcome.result == .answered, let conversation { return await conversation(descriptor) }
         close(descriptor)
         return outcome
+    }
+
+    package static func bind(_ descriptor: CInt, to source: String) -> Bool {
+        guard let address = try? SocketAddress(ipAddress: source, port: 0) else { return false }
+        return address.withSockAddr { Glibc.bind(descriptor, $0, socklen_t($1)) == 0 }
     }
 
     /// The kernel keeps a sequence number that was set in repair mode, and then connects as usual. Without the privilege it picks
@@ -78,8 +88,9 @@ package struct ProbeSender: Sendable {
     }
 
     private func exchange(_ probe: Probe, on descriptor: CInt) async -> Probe.Outcome {
-        let request: [UInt8] = probe.kind == .dns ? probe.query : probe.echoRequest
+        let request: [UInt8] = probe.isOverlay ? probe.overlayPacket : probe.kind == .dns ? probe.query : probe.echoRequest
         guard Glibc.send(descriptor, request, request.count, 0) >= 0 else { return Self.outcome(errno) }
+        guard !probe.isOverlay else { return Probe.Outcome(.failed, "an overlay answers nothing") }
         let deadline: ContinuousClock.Instant = .now + self.timeout
         var reply = [UInt8](repeating: 0, count: 64)
         while await self.wait(for: POLLIN, on: descriptor, until: deadline) {
@@ -114,6 +125,11 @@ extension Probe {
 
     /// For the name servers of a name that no zone has. Any answer will do.
     fileprivate var query: [UInt8] { [0x67, 0x74, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 4] + .network(self.tag) + [0, 0, 2, 0, 1] }
+
+    /// Neither VXLAN nor Geneve unwraps a packet whose header is all zeros.
+    fileprivate var overlayPacket: [UInt8] {
+        [UInt8](repeating: 0, count: 8) + .network(self.tag) + .network(self.kind == .overlay ? ~self.tag : self.tag)
+    }
 
     /// Each number is followed by its complement, so the checksum is always the same. For IPv6 the kernel sets it.
     fileprivate var echoRequest: [UInt8] {

@@ -13,6 +13,7 @@ package actor Trace {
 
     private let table: TraceTable
     private let name: String
+    private let isOverlayProbe: Bool
     private let needs: FirewallNeeds
     private var journey: Journey
     /// The counters before the probe was repeated.
@@ -23,6 +24,7 @@ package actor Trace {
     /// - Parameter needs: of this machine's daemon, for the remedies.
     package init(_ probe: Probe, needs: FirewallNeeds) throws(KernelError) {
         self.needs = needs
+        self.isOverlayProbe = probe.isOverlay
         guard Probe.tags.contains(probe.tag) else { throw KernelError("the probe's tag is out of range") }
         let rules = TraceRules(probe: probe)
         // Without the privilege this fails too, and the table's error says it better. A chain can name an interface that is gone.
@@ -48,7 +50,8 @@ package actor Trace {
         var report = TraceReport(ends: [], needsRepeat: self.baselines.count > earlier.count)
         let interfaces: [UInt32: Interface] = ends.isEmpty ? [:] : Dictionary(try Interface.all().map { ($0.index, $0) }) { $1 }
         for (position, fate) in ends {
-            var end = TraceReport.End(position.label.leg, packet: ObstacleText.describe(position.packet, position.label))
+            let packet: String = ObstacleText.describe(position.packet, position.label, isOverlayProbe: self.isOverlayProbe)
+            var end = TraceReport.End(position.label.leg, packet: packet)
             end.isWrapped = position.label.isWrapped
             end.input = position.packet.inputInterface.flatMap { interfaces[$0]?.name }
             end.output = position.packet.outputInterface.flatMap { interfaces[$0]?.name }
@@ -57,7 +60,7 @@ package actor Trace {
             end.obstacle = await self.obstacle(fate, text, interfaces, earlier)
             report.ends.append(end)
             // What follows a packet that was stopped, such as a reset, says nothing about the path.
-            if case .dropped = fate { break }
+            if case .dropped = fate, !self.isOverlayProbe { break }
         }
         return report
     }

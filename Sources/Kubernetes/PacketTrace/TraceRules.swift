@@ -78,7 +78,7 @@ struct TraceRules {
     private var transport: Statement.Transport {
         switch self.probe.kind {
         case .tcp: .tcp
-        case .dns: .udp
+        case .dns, .overlay, .overlayReply: .udp
         case .echo: self.probe.isIPv6 ? .icmpv6 : .icmp
         }
     }
@@ -119,6 +119,11 @@ struct TraceRules {
             let name = Field(offset: 8 + 12 + 1, values: tag...tag)
             return [(TraceReport.Leg.request, 0...127), (.reply, 128...255)].map { leg, flags in
                 (leg, [name, Field(offset: 8 + 2, length: 1, values: flags)])
+            }
+        case .overlay, .overlayReply:
+            // These follow the headers of UDP and of the overlay.
+            return [(TraceReport.Leg.request, ~tag), (.reply, tag)].map { leg, direction in
+                (leg, [Field(offset: 16, values: tag...tag), Field(offset: 20, values: direction...direction)])
             }
         }
     }

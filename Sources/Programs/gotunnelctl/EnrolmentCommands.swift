@@ -28,7 +28,8 @@ struct EnrolmentCommands: AsyncParsableCommand {
                 var state: String = "joined \(HumanText.duration(now.seconds(since: worker.since))) ago"
                 if worker.nextToken != nil { state += "; has two tokens: repeat its join" }
                 table.add([
-                    worker.name, "worker", worker.token, state + Self.notes(worker.ephemeralSeconds, worker.dial, worker.nodeIp),
+                    worker.name, "worker", worker.token,
+                    state + Self.notes(worker.ephemeralSeconds, worker.dial, worker.nodeIp, worker.nodeAddress),
                 ])
             }
             for invitation in list.invitations {
@@ -36,16 +37,17 @@ struct EnrolmentCommands: AsyncParsableCommand {
                 let state = "\(uses) left, expires in \(HumanText.duration(invitation.expires.seconds(since: now)))"
                 table.add([
                     invitation.names, "\(invitation.role) invitation", invitation.id,
-                    state + Self.notes(invitation.ephemeralSeconds, invitation.dial, invitation.nodeIp),
+                    state + Self.notes(invitation.ephemeralSeconds, invitation.dial, invitation.nodeIp, invitation.nodeAddress),
                 ])
             }
             show(table, empty: "no enrolled workers and no open invitations")
         }
 
-        private static func notes(_ ephemeralSeconds: UInt32?, _ dial: String?, _ nodeIP: String?) -> String {
+        private static func notes(_ ephemeralSeconds: UInt32?, _ dial: String?, _ nodeIP: String?, _ nodeAddress: Bool?) -> String
+        {
             let notes: [String?] = [
                 ephemeralSeconds.map { "; ephemeral (\(DurationText.format(.seconds($0))))" }, dial.map { "; dialled at \($0)" },
-                nodeIP.map { "; ordinary Node \($0)" },
+                nodeIP.map { "; ordinary Node \($0)" }, nodeAddress ?? true ? nil : "; off the node network",
             ]
             return notes.compactMap(\.self).joined()
         }

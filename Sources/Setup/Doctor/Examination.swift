@@ -128,13 +128,21 @@ package struct Examination: Sendable {
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
         let tracer = Tracer(name: settings.name, fleet: fleet, needs: FirewallNeeds(settings), timeout: self.timeout)
         let traced: TracedFindings = await tracer.explain(findings, limit: self.scope.traceLimit)
+        let overlay = OverlayDiagnosis(await self.overlayTrial(by: settings.hasNodeNetwork ? fleet : nil))
         let own = DoctorReport.Section(
-            config: self.configuration.path, role: daemon.role.rawValue, name: settings.name, checks: traced.result)
+            config: self.configuration.path, role: daemon.role.rawValue, name: settings.name,
+            checks: traced.result + overlay.findings(besides: traced.culprits))
         guard self.scope.isComplete else { return [own] }
         guard let fleet else { return [FleetSummary.unasked(own)] }
-        var summary = FleetSummary(own: own, culprits: traced.culprits, machines: fleet.machines)
+        var summary = FleetSummary(own: own, culprits: traced.culprits + overlay.culprits, machines: fleet.machines)
         summary.answers = await fleet.diagnoses(of: summary.toAsk, within: self.timeout * 24)
         return summary.sections
+    }
+
+    /// Empty unless every Node is to be tried. It follows the traces, because a daemon runs only a few at a time.
+    private func overlayTrial(by fleet: Fleet?) async -> OverlayTrial {
+        // The check `daemon` reports a server that does not answer, or is older.
+        (self.scope.isComplete ? try? await fleet?.admin.tryOverlay() : nil) ?? OverlayTrial()
     }
 
     /// - Parameter isUnrouted: a fault says that this controller has no route to any other.

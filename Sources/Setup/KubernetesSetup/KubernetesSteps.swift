@@ -15,20 +15,19 @@ package enum KubernetesSteps {
         let kubeconfig: ControllerSteps.JoinKubeconfig
         let mayIntercept: Bool
         let deadline: ContinuousClock.Instant
-        let hasNode: @Sendable () async -> Bool
+        let servers: WorkerRequests
 
         /// - Parameters:
         ///   - mayIntercept: false if a worker's settings turn `intercept_apiserver` off.
         ///   - deadline: the wait for the node address goes on at least until then.
-        ///   - hasNode: asks whether the cluster has a Node of this worker's name.
         package init(
             kubeconfig: ControllerSteps.JoinKubeconfig, mayIntercept: Bool, deadline: ContinuousClock.Instant,
-            hasNode: @escaping @Sendable () async -> Bool
+            servers: WorkerRequests
         ) {
             self.kubeconfig = kubeconfig
             self.mayIntercept = mayIntercept
             self.deadline = deadline
-            self.hasNode = hasNode
+            self.servers = servers
         }
     }
 
@@ -60,7 +59,7 @@ package enum KubernetesSteps {
         _ record: SetupRecord, over existing: Installation, by command: Command
     ) async throws -> ExtraSteps {
         guard case .join(let join) = command else { return try NodeNetworkSteps(existing).setUp(record.nodeNetwork) }
-        let nodes = NodeNetworkSteps(existing, record: record, deadline: join.deadline, hasNode: join.hasNode)
+        let nodes = NodeNetworkSteps(existing, record: record, deadline: join.deadline, servers: join.servers)
         var steps: ExtraSteps = try nodes.setUp(record.nodeNetwork)
         if record.nodeNetwork != nil { steps.warnings += try await nodes.checkAgent() }
         steps.warnings += RouterAdvertisements.warnings

@@ -4,11 +4,14 @@ import Settings
 import StateFiles
 
 extension Machine {
+    /// Of a Node that kubeadm has set up.
+    static let kubeletKubeconfig = "/etc/kubernetes/kubelet.conf"
+
     /// Backups, and files in transit. It is outside the manifests directory, where the kubelet runs every file.
     var kubernetesWorkDirectory: String { self.path("/etc/kubernetes/gotunnel") }
 
     package var isKubernetesNode: Bool {
-        (["/etc/kubernetes/kubelet.conf"] + Distribution.allCases.map(\.kubeletKubeconfig)).contains(where: self.hasFile)
+        ([Self.kubeletKubeconfig] + Distribution.allCases.map(\.kubeletKubeconfig)).contains(where: self.hasFile)
     }
 
     func hasFile(_ absolute: String) -> Bool { FileManager.default.fileExists(atPath: self.path(absolute)) }

@@ -106,10 +106,9 @@ package enum WorkerSteps {
             steps.after.append(.remove(machine.path(self.dropInPath(machine))))
         }
         if existing.hasKubernetes || !steps.after.isEmpty, existing.record?.nodeIP == nil, machine.isKubernetesNode {
-            let stop: String = Distribution.installed(on: machine) == nil ? "run kubeadm reset" : "stop its agent"
             let details =
-                "This machine is still a Kubernetes node. If it is one of this cluster, it will lose its apiserver: "
-                + "drain it and \(stop) first."
+                "This machine is still a Kubernetes node. If it has another way to the cluster, such as a LAN or a VPN, it takes "
+                + "that again. If not, it will lose its apiserver: drain it first."
             steps.first.append(.confirm(question: "Leave anyway?", details: details))
         }
         steps.before.append(.markedLine(nil, in: machine.path("/etc/hosts")))

@@ -4,6 +4,8 @@ import Doctor
 import Enrolment
 import Glibc
 import Identity
+import KubernetesSetup
+import NIOCore
 import Netlink
 import Provisioning
 import Settings
@@ -126,11 +128,28 @@ package struct LocalMachine: SetupTarget {
             try await self.callBack(record.name, tag: tag)
         }
         trial.firewallNeeds = { self.configuredNeeds() ?? FirewallNeeds() }
+        trial.tryOverlay = {
+            guard self.existing.role == .client else { return try await AdminClient(socket: self.admin.socket).tryOverlay() }
+            return try EnrolmentClient.decode(await self.ask(.tryOverlay, as: record.name))
+        }
         return trial.steps(scope)
     }
 
+    package func requests(of worker: String) -> WorkerRequests {
+        WorkerRequests(
+            // Without an answer, a Node keeps the name that it has.
+            hasNode: { (try? await self.callBack(worker, tag: .random(in: Probe.tags)))?.isNode ?? false },
+            passTrial: { _ = try await self.ask(.passTrial, as: worker) })
+    }
+
+    private func ask(_ kind: LinkRequest.Kind, as name: String) async throws -> ByteBuffer {
+        let worker: Installation = try .inspect(.client, on: self.machine)
+        let (client, addresses) = try self.dialer(worker)
+        return try await client.ask(LinkRequest(kind), name: name, credential: Token(worker.secret ?? ""), addresses: addresses)
+    }
+
     /// Asks a server to connect to this worker, whose files have been written by now.
-    package func callBack(_ name: String, tag: UInt32) async throws -> CallBack {
+    private func callBack(_ name: String, tag: UInt32) async throws -> CallBack {
         let worker: Installation = try .inspect(.client, on: self.machine)
         let (client, addresses) = try self.dialer(worker)
         return try await client.callBack(name: name, credential: Token(worker.secret ?? ""), addresses: addresses, tag: tag)

@@ -21,15 +21,11 @@ package struct SetupChange: Sendable {
     let extra: ExtraSteps
     /// These run if the daemon works but the trial fails. An exposure may be the only way to come and repair the machine.
     let rescue: [Step]
-    /// Whether a Node gets the node network. Its pods lose their overlay from the daemon's start until the kubelet has the node
-    /// address, which it gets only after the trial.
-    let cutsPodsOff: Bool
 
-    package init(_ plan: SetupPlan, with extra: ExtraSteps = ExtraSteps(), rescue: [Step] = [], cutsPodsOff: Bool = false) {
+    package init(_ plan: SetupPlan, with extra: ExtraSteps = ExtraSteps(), rescue: [Step] = []) {
         self.plan = plan
         self.extra = extra
         self.rescue = rescue
-        self.cutsPodsOff = cutsPodsOff
     }
 }
 

@@ -17,6 +17,7 @@ import Settings
 /// - Repeating the command finishes it, even after `kill -9`.
 /// - Ctrl-C cannot stop a running daemon's change between its first file and its restart.
 /// - A daemon that worked, and keeps its credential, works afterwards: with its new files, or with its earlier ones and their port.
+/// - A machine that is a Node already keeps its own way to the cluster until the trial has passed and it has its node address.
 /// - An old token ends only once the daemon works with the new one.
 package struct SetupProcedure {
     /// The daemon before any change.
@@ -226,13 +227,11 @@ package struct SetupProcedure {
     private func notReady(_ change: SetupChange, because failure: SetupTrial.Failure) -> any Error {
         self.console.showRemainingWarnings()
         let plan: SetupPlan = change.plan
-        let state: String =
-            "runs, but is not ready" + (change.cutsPodsOff ? ", and until it is, its pods reach no other Node" : "")
         let leave: String = "gotunnelctl leave" + (self.existing.machine.instance.map { " --instance \($0)" } ?? "")
         let wayBack: String? = plan.move?.wayBack ?? (self.existing.record == nil ? leave : nil)
         return SetupError(
             .unavailable,
-            "the \(self.existing.role.machine) \(plan.record.name) \(state): \(failure.reason). Then repeat this command"
+            "the \(self.existing.role.machine) \(plan.record.name) runs, but is not ready: \(failure.reason). Then repeat this command"
                 + (wayBack.map { ", or go back with \($0)" } ?? ". Only to give this machine up for good, run \(leave)"))
     }
 }

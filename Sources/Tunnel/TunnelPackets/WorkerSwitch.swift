@@ -38,6 +38,8 @@ package final class WorkerSwitch {
     package var address: NodeAddress?
     /// Nil unless the cluster is dual stack.
     package var ipv6Address: IPv6Address?
+    /// The InternalIPs of an ordinary Node that is becoming a worker.
+    package var formerAddresses: [PacketAddress] = []
     /// By its IPv6 InternalIP, each Node that is no worker.
     package var ipv6InternalIPs: [IPv6Address: NodeAddress] = [:]
     /// The sessions whose servers know that address, each with the addresses of its server's machine.
@@ -158,7 +160,9 @@ package final class WorkerSwitch {
         packets.forEachRun { first, run, _ in
             let sender: NodeAddress? = first.source.node(among: self.ipv6InternalIPs)
             // The machine forwards packets, so any other destination would open its own network to the sender.
-            guard self.isOwn(first.destination), worker == nil || sender == worker else {
+            guard self.isOwn(first.destination) || self.formerAddresses.contains(first.destination),
+                worker == nil || sender == worker
+            else {
                 return PacketMetrics.shared.dropped(.forbidden, run.count)
             }
             if let server, let sender, !first.isSignal, self.nonWorkers.contains(sender) {

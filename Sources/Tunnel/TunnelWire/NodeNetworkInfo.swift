@@ -109,6 +109,10 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     package var problem: String
     /// Whether the server has loaded the Nodes. If not, `nonWorkers` has only servers.
     package var isComplete: Bool
+    /// The client's Node keeps its own way to the cluster, so only packets from `address` are to enter the tunnel.
+    package var isOnTrial: Bool = false
+    /// The same for its connections to the apiserver, unless the client has intercepted them before its trial.
+    package var keepsWayToApiserver: Bool = false
     /// Where the other workers' addresses are.
     package private(set) var ranges: [Range]
     /// The addresses of the servers, and the InternalIPs of the non-worker Nodes.
@@ -133,7 +137,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
     package func write(into buffer: inout ByteBuffer) {
         let start: Int = buffer.writerIndex
         buffer.writeMultipleIntegers(
-            self.address?.number ?? 0, UInt8(self.isComplete ? 1 : 0) | UInt8(self.details == nil ? 0 : 2))
+            self.address?.number ?? 0,
+            UInt8(flags: self.isComplete, self.details != nil, self.isOnTrial, self.keepsWayToApiserver))
         buffer.writeWireText(self.problem)
         buffer.writeRanges(self.ranges)
         for addresses in [self.nonWorkers, self.own] {
@@ -198,6 +203,8 @@ package struct NodeNetworkInfo: WirePayload, Equatable {
             address: address == 0 ? nil : address, problem: problem, isComplete: flags & 1 != 0, ranges: ranges,
             nonWorkers: lists[0],
             own: lists[1])
+        self.isOnTrial = flags & 4 != 0
+        self.keepsWayToApiserver = flags & 8 != 0
         guard flags & 2 != 0 else { return }
         let clusterPorts = try buffer.readPorts()
         let ownPorts = try buffer.readPorts()

@@ -26,6 +26,10 @@ package struct LinkRequest: WirePayload, Equatable {
         case callBack = 9
         /// With a server's credential: an inquiry about this server, or about one of its clients.
         case inquire = 10
+        /// Asks the server to have an overlay's packets sent between the link's worker and the other Nodes.
+        case tryOverlay = 11
+        /// The link's worker has passed its trial, so its Node gives up its own way to the cluster once it has the node address.
+        case passTrial = 12
     }
 
     /// Bytes of a body, in either direction.

@@ -140,6 +140,7 @@ struct ServerDecoder {
             policy.ports = entry.list("ports", .portRange)?.map(\.value)
             policy.routes = entry.list("routes", .cidr)?.map(\.value) ?? []
             policy.addresses = entry.list("addresses", .pattern)?.map(\.value) ?? []
+            policy.nodeNetwork = entry.value("node_network", .boolean)
             entry.finish()
             if !patterns.insert(pattern).inserted {
                 report.problem(key.line, key.path, "duplicate pattern", "merge the two entries")

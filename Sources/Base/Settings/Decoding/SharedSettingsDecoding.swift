@@ -60,6 +60,7 @@ extension SharedSettings {
             self.podPorts = kubernetes.value("pod_ports", .boolean)
             self.networks = NetworkPreferences(kubernetes)
             self.lanHosts = LANHost.list(in: kubernetes, report: decoder.report)
+            self.isolatedNodes = kubernetes.list("isolated_nodes", .pattern.with(example: "n1"))?.map(\.value)
             self.distribution = kubernetes.value("distribution", .word(Distribution.self, example: "k3s"))
             kubernetes.finish()
         }
@@ -69,7 +70,8 @@ extension SharedSettings {
     /// Returns the section that a key at the left margin belongs in.
     private static func place(of key: String) -> String? {
         switch key {
-        case "allow_ports", "direct_links", "pod_ports", "prefer_networks", "avoid_networks", "lan_hosts", "distribution":
+        case "allow_ports", "direct_links", "pod_ports", "prefer_networks", "avoid_networks", "lan_hosts", "distribution",
+            "isolated_nodes":
             "kubernetes:"
         case "ports", "allow_bind": "exposures:"
         default: nil

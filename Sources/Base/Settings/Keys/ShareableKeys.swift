@@ -15,7 +15,7 @@ enum ShareableKeys {
         limits.clients limits.streams_per_client limits.flows_per_client limits.streams_per_target limits.handshakes
         limits.memory_budget limits.bandwidth_per_client tokens.id tokens.clients
         tls.provider tls.cluster tls.deny_names tls.deny_serials
-        clients.*.services clients.*.exposures clients.*.ports clients.*.routes clients.*.addresses
+        clients.*.services clients.*.exposures clients.*.ports clients.*.routes clients.*.addresses clients.*.node_network
         services.*.targets services.*.protocol services.*.idle_timeout services.*.proxy_protocol services.*.hedge_dial
         services.*.health.type services.*.health.interval services.*.health.timeout services.*.health.unhealthy_after
         services.*.health.reset_after services.*.health.insecure
@@ -23,7 +23,7 @@ enum ShareableKeys {
         kubernetes.node_network kubernetes.node_cidr kubernetes.allow_ports kubernetes.pod_network kubernetes.cluster_cidrs
         kubernetes.intercept_port kubernetes.mark kubernetes.route_table kubernetes.intercept_apiserver kubernetes.direct_links
         kubernetes.prefer_networks kubernetes.avoid_networks kubernetes.kubelet kubernetes.pod_cidrs kubernetes.pod_ports
-        kubernetes.distribution kubernetes.lan_hosts.address kubernetes.lan_hosts.ports
+        kubernetes.distribution kubernetes.lan_hosts.address kubernetes.lan_hosts.ports kubernetes.isolated_nodes
         kubernetes.interfaces.pods kubernetes.interfaces.containers kubernetes.interfaces.lan kubernetes.interfaces.outside
         egress.socket egress.allow_uids egress.addr egress.client_names egress.direct
         server_addr server_addrs passive listen links server_name source_address interface addresses routes

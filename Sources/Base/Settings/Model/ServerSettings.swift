@@ -89,6 +89,12 @@ package struct ClientPolicy: Sendable, Equatable {
     package var routes: [CIDR] = []
     /// The host names they may claim for egress, besides their own name.
     package var addresses: [NamePattern] = []
+    /// Whether they may have a node address; nil leaves that to `isOnlyConsumer`.
+    package var nodeNetwork: Bool?
+
+    /// Whether the entry names the services that a client may use, and nothing that it offers. The node network would lead past
+    /// that list, to every pod and kubelet.
+    package var isOnlyConsumer: Bool { !(self.services?.contains(.any) ?? true) && (self.exposures ?? []).isEmpty }
 
     /// A policy with the defaults: any service, any exposure, no routes.
     package init(pattern: NamePattern) {

@@ -1,4 +1,5 @@
 import Addresses
+import Support
 
 /// The keys of a server that the cluster can store for all of its servers: `gotunnelctl settings`. Nil stands for a key that is
 /// not set.
@@ -19,6 +20,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var networks: NetworkPreferences?
     /// `kubernetes.lan_hosts`.
     package var lanHosts: [LANHost]?
+    /// `kubernetes.isolated_nodes`: the Nodes without gotunnel that need not reach the workers.
+    package var isolatedNodes: [NamePattern]?
     /// `kubernetes.distribution`. Without it, the control plane's Nodes tell.
     package var distribution: Distribution?
     /// `redundancy`.
@@ -54,6 +57,7 @@ package struct SharedSettings: Sendable, Equatable {
                 policy.services.map { "services: \(list($0))" }, policy.exposures.map { "exposures: \(list($0))" },
                 policy.ports.map { "ports: \(list($0))" }, policy.routes.isEmpty ? nil : "routes: \(list(policy.routes))",
                 policy.addresses.isEmpty ? nil : "addresses: \(list(policy.addresses))",
+                policy.nodeNetwork.map { "node_network: \($0)" },
             ]
             return "\"\(policy.pattern)\": {\(keys.compactMap(\.self).joined(separator: ", "))}"
         }

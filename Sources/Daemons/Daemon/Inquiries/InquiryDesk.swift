@@ -48,7 +48,7 @@ package actor InquiryDesk {
     package func answer(_ inquiry: Inquiry, from server: String) async -> InquiryAnswer {
         let isDiagnosis: Bool = inquiry.action == .diagnose
         guard isDiagnosis ? self.awaitingDiagnosis < Self.awaitingLimit : self.inProgress < Self.inquiryLimit else {
-            return InquiryAnswer(refusal: "it is busy with other inquiries")
+            return .busy(with: "inquiries")
         }
         if isDiagnosis { self.awaitingDiagnosis += 1 } else { self.inProgress += 1 }
         defer { if isDiagnosis { self.awaitingDiagnosis -= 1 } else { self.inProgress -= 1 } }
@@ -57,6 +57,9 @@ package actor InquiryDesk {
             case (.diagnose, _): return await self.diagnose(for: server)
             case (.send, _): return await Self.send(inquiry)
             case (.dial, _): return InquiryAnswer(dials: await self.dial(inquiry.server ?? server))
+            case (.call, _): return InquiryAnswer(refusal: "only a controller calls other Nodes")
+            case (.watch, let probe?) where self.watches[probe.tag] == nil && self.watches.count >= Self.watchLimit:
+                return .busy(with: "traces")
             case (.watch, let probe?): try self.watch(probe)
             case (.read, let probe?): return InquiryAnswer(trace: try await self.renew(probe.tag).report())
             case (.unwatch, let probe?): self.unwatch(probe.tag)
@@ -97,7 +100,6 @@ package actor InquiryDesk {
         guard self.watches[probe.tag] == nil else { return }
         // A tag that spells a name would match this machine's own queries.
         guard probe.kind != .dns else { throw KernelError("it traces no DNS for another machine") }
-        guard self.watches.count < Self.watchLimit else { throw KernelError("it is busy with other traces") }
         self.watches[probe.tag] = Watch(trace: try Trace(probe, needs: self.needs), expiry: self.expiry(of: probe.tag))
     }
 

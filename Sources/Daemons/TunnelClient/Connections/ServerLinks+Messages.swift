@@ -40,7 +40,9 @@ extension ServerLinks {
         case .pods(let update): self.apply(update, from: connection)
         case .nodeNetwork(let info):
             connection.nodeNetwork = info
+            let intercepted: [IPAddress]? = self.packets?.interceptedSources
             self.packets?.update(self.connections)
+            if self.packets?.interceptedSources != intercepted { self.nodeInfoChanged() }
         case .introductions(let introductions):
             connection.introductions = introductions
             self.introductionsChanged()

@@ -11,6 +11,8 @@ final class ClientPackets {
     let workerSwitch: WorkerSwitch
     /// The apiserver's addresses that are left to the node network. Without any server, the last ones stay.
     private(set) var pinnedApiservers: Set<HostPort> = []
+    /// Nil unless the Node keeps its own way to the apiserver. Without any server, the last ones stay.
+    private(set) var interceptedSources: [IPAddress]?
     /// The addresses of the names that a dial resolves by itself.
     var dialledNames: [HostPort: [HostPort]] = [:]
     /// The servers' addresses on this process's links, the latest first.
@@ -45,6 +47,9 @@ final class ClientPackets {
             range.network.node.map { NodeNetworkInfo.Range(network: $0, length: UInt8(range.length)) }
         }
         self.workerSwitch.address = assignment.address.node
+        let former: IPAddress? = assignment.isOnTrial ? assignment.ordinaryAddress : nil
+        let formerAddresses: [IPAddress] = [former, former.flatMap { assignment.ipv6InternalIPs[$0] }].compactMap(\.self)
+        self.workerSwitch.formerAddresses = formerAddresses.map(PacketAddress.init)
         self.workerSwitch.nonWorkers = Set(assignment.nonWorkers.compactMap(\.node))
         self.workerSwitch.ipv6Address = assignment.ipv6.flatMap { IPv6Address($0.address) }
         self.workerSwitch.ipv6InternalIPs = assignment.ipv6InternalIPs.reduce(into: [:]) { table, entry in
@@ -62,6 +67,9 @@ final class ClientPackets {
             self.adopt(assignment)
         } else if let problem = reports.map(\.1.problem).first(where: { !$0.isEmpty }) {
             self.device.explainAbsence(problem, isRefused: reports.count == connections.count)
+        }
+        if !reports.isEmpty {
+            self.interceptedSources = NodeReports.interceptedSources(reports.map(\.1), under: self.device.assignment)
         }
         let agreeing = reports.filter { $1.address != nil && $1.address == self.address }
         self.noteCarriers()

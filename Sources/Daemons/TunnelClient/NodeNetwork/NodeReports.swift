@@ -21,10 +21,16 @@ enum NodeReports {
         let nonWorkers = Set(agreeing.flatMap(\.nonWorkers) + remembered).sorted().map(\.ip).filter(\.isRoutable)
         let ranges: [CIDR] = Self.ranges(agreeing.flatMap(\.ranges))
         let linked: [IPAddress] = agreeing.flatMap(\.own).map(\.ip)
+        // A worker never goes back on trial, or an agent that loses its settings would send in the clear.
+        let isOnTrial: Bool = agreeing.allSatisfy(\.isOnTrial) && !(current?.isWorker ?? false)
         let kind: NodeAssignment.Kind =
-            nonWorkers.contains(address.ip)
-            ? .ordinaryNode(fallbacks: linked.filter { node in !ranges.contains { $0.contains(node) } })
-            : .worker(portsByNode: Self.ports(of: nonWorkers, agreeing, earlier: current))
+            if nonWorkers.contains(address.ip) {
+                .ordinaryNode(fallbacks: linked.filter { node in !ranges.contains { $0.contains(node) } })
+            } else if isOnTrial {
+                .onTrial(ordinaryAddress: current?.ordinaryAddress)
+            } else {
+                .worker(portsByNode: Self.ports(of: nonWorkers, agreeing, earlier: current))
+            }
         var assignment = NodeAssignment(kind, address: address.ip, ranges: ranges, nonWorkers: nonWorkers)
         let details = agreeing.compactMap(\.details)
         // While a change of the settings spreads, the servers differ.
@@ -43,7 +49,7 @@ enum NodeReports {
         let controllers = Set(linked + (current?.controllers ?? []))
         assignment.controllers = nonWorkers.filter(controllers.contains)
         assignment.announced = Self.announced(by: agreeing, assignment) ?? current?.announced ?? [:]
-        if case .ordinaryNode = kind {
+        if assignment.ordinaryAddress != nil {
             assignment.closedOverlays = Self.closedOverlays(agreeing) ?? current?.closedOverlays ?? []
         }
         Self.setServices(of: &assignment, details, earlier: current)
@@ -60,6 +66,13 @@ enum NodeReports {
             assignment.ipv6InternalIPs[node.ip] = address.ip
         }
         return assignment
+    }
+
+    /// The only sources whose connections to the apiserver are intercepted; nil for all.
+    static func interceptedSources(_ infos: [NodeNetworkInfo], under assignment: NodeAssignment?) -> [IPAddress]? {
+        guard infos.contains(where: \.keepsWayToApiserver) else { return nil }
+        guard let assignment else { return [] }
+        return assignment.isWorker ? nil : assignment.isOnTrial ? [assignment.address] : []
     }
 
     /// A server that does not know the Services tells none.

@@ -37,12 +37,13 @@ final class Interception: Sendable {
     private var enforcer: RuleEnforcer? { if case .rules(let enforcer) = self.means { enforcer } else { nil } }
 
     /// - Parameter announced: nil leaves the apiserver's addresses as they are.
-    func update(announced: [HostPort]?, pinned: Set<HostPort>, links: [HostPort]) {
+    func update(announced: [HostPort]?, pinned: Set<HostPort>, sources: [IPAddress]?, links: [HostPort]) {
         let hasChanged = self.plan.withLock { plan in
             let before = plan
             plan.announced = announced ?? plan.announced
             plan.links = links
             plan.pinned = pinned
+            plan.sources = sources
             return plan != before
         }
         if hasChanged { self.lookupsDue.continuation.yield() }
@@ -98,9 +99,11 @@ final class Interception: Sendable {
     }
 
     private func publish() {
-        guard let targets = self.plan.withLock({ $0.isComplete ? $0.targets : nil }) else { return }
-        guard let enforcer, enforcer.set(enforcer.builder.apiserver(at: targets)) else { return }
-        let list = targets.map(\.description).joined(separator: " ")
+        let plan: InterceptPlan = self.plan.withLock { $0 }
+        guard plan.isComplete, let enforcer, enforcer.set(enforcer.builder.apiserver(at: plan.targets, from: plan.sources)) else {
+            return
+        }
+        let list = plan.targets.map(\.description).joined(separator: " ")
         self.logger.notice("intercepting the apiserver's addresses", metadata: ["addresses": "\(list)"])
     }
 }

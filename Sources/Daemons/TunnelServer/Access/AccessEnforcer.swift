@@ -111,7 +111,8 @@ final class AccessEnforcer: Sendable {
         self.access.enrolment.replace(with: records)
         let workers = changes.keys.compactMap(RecordKind.worker.name)
         let concernsAll: Bool = hasNewSettings || hasNewDefault
-        if concernsAll || !workers.isEmpty || changes.keys.contains(where: { RecordKind.node.name(in: $0) != nil }) {
+        let concernsNodes: Bool = changes.keys.contains { (RecordKind.node.name(in: $0) ?? RecordKind.move.name(in: $0)) != nil }
+        if concernsAll || !workers.isEmpty || concernsNodes {
             self.access.routing.nodes?.changes.continuation.yield()
         }
         if concernsAll || !workers.isEmpty { self.review(concernsAll ? nil : workers) }

@@ -11,6 +11,7 @@ struct PolicyChange {
         /// Unknown, and so empty, while it is offline.
         var exposures: [ExposureRecord] = []
         var isNode: Bool = false
+        var hasNodeNetwork: Bool = false
     }
 
     let old: ServerRules
@@ -41,6 +42,12 @@ struct PolicyChange {
         }
         if worker.isNode, self.withdraws({ $0.policy.mayUse(service: ServiceSettings.apiserverName, client: worker.name) }) {
             losses.append("lose the apiserver")
+        }
+        func hasNodeNetwork(under rules: ServerRules) -> Bool {
+            rules.claims.refusalOfNodeNetwork(for: worker.name, isMember: true) == nil
+        }
+        if worker.hasNodeNetwork, hasNodeNetwork(under: self.old), !hasNodeNetwork(under: self.new) {
+            losses.append("lose the node network")
         }
         return losses
     }

@@ -34,6 +34,10 @@ final class SecretRotation: Sendable {
     private let fetching = Mutex<(isBusy: Bool, lastRefusal: String?)>((false, nil))
 
     private static let timeout = Duration.seconds(5)
+    /// The server that removes a controller rotates by itself within this time, if it can.
+    private static let catchUpInterval: Duration = .seconds(10)
+    /// The answer to a removed server that asks for the secret.
+    private static let removalNotice: [UInt8] = Array("removed".utf8)
 
     init(
         settings: Live<ServerSettings>, cluster: any ClusterEngine, directory: ClusterDirectory, logger: Logger,
@@ -66,6 +70,15 @@ final class SecretRotation: Sendable {
         guard let record = self.store.records.serverKey(name),
             self.isVoter(Voter(name: name, id: record.id))
         else { return nil }
+        return self.key?.authenticationKey(with: record.publicKey)
+    }
+
+    /// The same for a server that dials this one, which may have been removed while it was down.
+    func key(ofDialer name: ServerName) -> AuthenticationKey? { self.key(sharedWith: name) ?? self.key(ofRemoved: name) }
+
+    private func key(ofRemoved name: ServerName) -> AuthenticationKey? {
+        let records: Records = self.store.records
+        guard let record = records.departedKey(name), records.hasRemoved(Voter(name: name, id: record.id)) else { return nil }
         return self.key?.authenticationKey(with: record.publicKey)
     }
 
@@ -104,6 +117,25 @@ final class SecretRotation: Sendable {
 
     // MARK: Rotating
 
+    /// Rotates after a removal, unless that would lock out a server that the operator may still want.
+    func rotateAfterRemoval() async throws -> ActionResult {
+        let plan = RotationPlan(on: self.voter.name, await self.cluster.view(), self.store.records, force: false)
+        if let name = plan.keyless.first { throw AdminError(409, "\(name) is down, and has no key to fetch a new secret with") }
+        return try await self.rotate(force: false)
+    }
+
+    /// On the leader, makes up for a rotation that was not possible at a removal. Runs until it is cancelled.
+    func catchUpWithRemovals() async {
+        var seen: String?
+        while await Task.pause(for: Self.catchUpInterval) {
+            let due: String? = self.store.records.rotationIsDue
+            defer { seen = due }
+            guard due != nil, due == seen, self.key != nil, self.directory.leadership?.role == .leader else { continue }
+            // The servers' findings say that it is still due.
+            _ = try? await self.rotateAfterRemoval()
+        }
+    }
+
     func rotate(force: Bool) async throws -> ActionResult {
         guard self.key != nil else {
             throw AdminError(409, "the servers authenticate each other with certificates, not with a secret")
@@ -113,6 +145,7 @@ final class SecretRotation: Sendable {
         }
         defer { self.isRotating.store(false, ordering: .releasing) }
         _ = try await self.plan(force: force)
+        let removed: String? = self.store.records.rotationIsDue
         let known = self.access.credentials.current.rotated?.current.generation ?? 0
         let generation = try await self.writer.administer { $0.beginRotation(after: known) }
         let plan = try await self.planWithKeys(force: force)
@@ -131,6 +164,7 @@ final class SecretRotation: Sendable {
         }
         let retired: [String] = self.unpublishedRetirements
         if !retired.isEmpty { try await self.writer.administer { $0.retire(secrets: retired) } }
+        if let removed { try await self.writer.administer { $0.completeRotation(without: removed) } }
         self.logger.notice("cluster secret was rotated", metadata: ["generation": "\(generation)"])
         return ActionResult(messages: plan.messages(on: self.voter.name))
     }
@@ -199,6 +233,9 @@ final class SecretRotation: Sendable {
 
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws -> LinkResponse {
         let name = peer.hello.name
+        if request.kind == .getSecrets, let key = peer.token?.key, key == self.key(ofRemoved: name) {
+            return LinkResponse(body: ByteBuffer(bytes: Self.removalNotice))
+        }
         guard peer.hello.role == .server, let key = peer.token?.key, key == self.key(sharedWith: name),
             let publicKey = self.store.records.serverKey(name)?.publicKey
         else { throw RequestRefusal("only a voter may ask this, with its own key") }
@@ -229,6 +266,9 @@ final class SecretRotation: Sendable {
             defer { self.fetching.withLock { $0.isBusy = false } }
             do {
                 let body = try await self.send(LinkRequest(.getSecrets), key: key, to: address)
+                guard !body.readableBytesView.elementsEqual(Self.removalNotice) else {
+                    return self.cluster.post(.removedElsewhere)
+                }
                 // The peer may be the one that is behind.
                 guard let step = RotationStep(decoding: Array(body.readableBytesView)),
                     step.isLater(than: self.access.credentials.current.rotated?.current)

@@ -35,7 +35,10 @@ struct SettingsAdmin: AdminClusterSettings {
         let names = Set(self.store.records.names(of: .worker)).union(directory.clientNames).subtracting(ignored)
         let workers: [PolicyChange.Worker] = names.map { name in
             let record: ClientRecord? = directory.ownRecord(of: name) ?? directory.holders(of: name).first?.record
-            return .init(name: name, exposures: record?.exposures ?? [], isNode: self.routing.isTunnelled(name))
+            return .init(
+                name: name, exposures: record?.exposures ?? [], isNode: self.routing.isTunnelled(name),
+                hasNodeNetwork: !self.routing.packetCarriers(of: name).isEmpty
+                    || self.routing.nodes?.hasNodeAddress(name) ?? false)
         }
         let new = ServerRules(self.settings.current, cluster: try Self.parse(document))
         return PolicyChange(old: self.rules.current, new: new).warnings(for: workers)
@@ -47,6 +50,9 @@ struct SettingsAdmin: AdminClusterSettings {
 
     func apply(_ document: SettingsDocument) async throws -> ActionResult {
         let settings: SharedSettings = try Self.parse(document)
+        if let key = settings.keyOfThisVersion, let older = self.directory.server(before: "0.9.0") {
+            throw AdminError(409, "\(older) does not know \(key), and would admit no client: upgrade every controller first")
+        }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}
@@ -87,5 +93,13 @@ struct SettingsAdmin: AdminClusterSettings {
         ]
         return services.map { "note: the file of \(own.name) also defines the service \($0.name), which wins there" }
             + keys.filter(\.1).map { "note: the file of \(own.name) also sets server.\($0.0), and both must allow" }
+    }
+}
+
+extension SharedSettings {
+    /// A key that 0.8.0 cannot read; nil if there is none.
+    fileprivate var keyOfThisVersion: String? {
+        if self.isolatedNodes != nil { return "isolated_nodes" }
+        return (self.clients ?? []).contains { $0.nodeNetwork != nil } ? "node_network" : nil
     }
 }

@@ -17,6 +17,8 @@ struct NodeListing {
     var workers: [WorkerRow] = []
     /// The workers that the controllers dial.
     var dialled: Set<String> = []
+    /// The InternalIPs of the clients whose Nodes have no node address.
+    var ordinary: [String: String] = [:]
     var others: [OtherNode] = []
     /// The rows of the node network, and of the workers that this server dials.
     var routes: [RouteRow] = []
@@ -127,7 +129,8 @@ struct NodeListing {
     private func row(of worker: WorkerRow, problems: [String: [ReportedFinding]], exposures: [ReportedFinding]) -> NodeRow {
         let linked: [String] = worker.links.filter(\.linked).map(\.server)
         var row = NodeRow(name: worker.name, role: .worker, state: worker.state == .online ? .online : .offline)
-        row.nodeAddress = worker.nodeAddress
+        row.nodeAddress = self.ordinary[worker.name] ?? worker.nodeAddress
+        row.ordinary = self.ordinary[worker.name] == nil ? nil : true
         row.version = worker.version
         row.build = worker.build
         row.addr = worker.addr

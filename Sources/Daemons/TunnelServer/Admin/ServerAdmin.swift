@@ -71,6 +71,7 @@ struct ServerAdmin: AdminSource {
         listing.ownFindings = await self.server.fleet.reporter.report().findings.rows ?? []
         listing.workers = await self.server.fleet.page(ListQuery()).rows
         listing.dialled = Set(listing.workers.map(\.name).filter { self.shared.enrolment.worker($0)?.place.dial != nil })
+        listing.ordinary = self.ordinaryAddresses
         let offline: Set<String> = await self.server.fleet.offlineWorkers()
         listing.routes = try await self.server.nodeNetwork.rows(offline: offline) + self.dialledRoutes()
         listing.exposures = try await self.exposures()
@@ -80,6 +81,16 @@ struct ServerAdmin: AdminSource {
             NodeListing.OtherNode(name: $0.name, address: $0.address?.description)
         }
         return listing.rows
+    }
+
+    private var ordinaryAddresses: [String: String] {
+        guard let table = self.shared.routing.nodes?.current else { return [:] }
+        var addresses: [String: String] = [:]
+        for case (let address, .ordinary(let name)) in table.owners { addresses[name] = "\(address)" }
+        for (name, move) in table.moves {
+            if let address = move.ownAddress?.node, table.owners[address] != nil { addresses[name] = "\(address)" }
+        }
+        return addresses
     }
 
     private var locator: NodeLocator {
@@ -217,6 +228,10 @@ struct ServerAdmin: AdminSource {
         try await self.server.enrolment.inquiries.ask(request)
     }
 
+    func tryOverlay() async throws -> OverlayTrial {
+        await OverlayProber(shared: self.shared, inquiries: self.server.enrolment.inquiries).trial(of: nil)
+    }
+
     func administer(_ change: ClusterChange) async throws -> ActionResult {
         guard !self.isSingle else {
             throw AdminError.notSupported("this is a single server: configure server.cluster first")
@@ -229,7 +244,9 @@ struct ServerAdmin: AdminSource {
     func remove(_ request: RemovalRequest) async throws -> RemovalResult { try await self.removalAdmin.remove(request) }
 
     private var removalAdmin: RemovalAdmin {
-        RemovalAdmin(shared: self.shared, writer: self.server.enrolment.writer, missing: self.server.fleet.missing.current)
+        RemovalAdmin(
+            shared: self.shared, writer: self.server.enrolment.writer, rotation: self.server.enrolment.rotation,
+            missing: self.server.fleet.missing.current)
     }
 
     func announce(_ request: AnnounceRequest) async throws -> AnnounceResult {

@@ -6,7 +6,7 @@ import Kubernetes
 import NIOCore
 import Support
 
-/// `invite --dial`, `invite --node-ip` and `readdress --dial`.
+/// `readdress --dial`, and the options of `invite` that give a worker its place.
 extension EnrolmentAdmin {
     func place(of request: InviteRequest, _ terms: InvitationTerms) throws -> WorkerPlace {
         let place: WorkerPlace = try self.parse(dial: request.dial, nodeIP: request.nodeIp)
@@ -19,6 +19,33 @@ extension EnrolmentAdmin {
             throw AdminError(409, "--node-ip \(address): \(objection)")
         }
         return place
+    }
+
+    func nodeAddressTerm(of request: InviteRequest, _ terms: InvitationTerms) throws -> InvitationRecord.NodeAddressTerm? {
+        guard let isGranted = request.nodeAddress else { return nil }
+        let option: String = isGranted ? "--worker" : "--no-node-network"
+        guard terms.role == .worker, request.nodeIp == nil else {
+            throw AdminError(400, "\(option) goes with neither --controller nor --node-ip")
+        }
+        if let older = self.shared.directory.server(before: "0.9.0") {
+            throw AdminError(409, "\(older) would ignore \(option): upgrade every controller first")
+        }
+        return isGranted ? .granted : .denied
+    }
+
+    func isOffNodeNetwork(_ invitation: InvitationRecord) -> Bool {
+        if let term = invitation.nodeAddress { return term == .denied }
+        return invitation.place.nodeIP == nil
+            && invitation.worker.flatMap(self.shared.enrolment.worker)?.isOffNodeNetwork ?? false
+    }
+
+    /// The trial of a later worker finds the same, but by then the cluster depends on its workers.
+    func expectWayToFirstWorker(invitedBy invitation: InvitationRecord) async throws {
+        guard invitation.terms.role == .worker, invitation.place.nodeIP == nil, !self.isOffNodeNetwork(invitation),
+            let table = self.shared.routing.nodes?.current, !table.workers.keys.contains(where: table.hasNodeAddress)
+        else { return }
+        let prober = OverlayProber(shared: self.shared, inquiries: self.service.inquiries)
+        if let refusal = await prober.wayBack(besides: invitation.worker)?.refusal { throw AdminError(409, refusal) }
     }
 
     func readdress(_ request: ReaddressRequest) async throws -> ActionResult {
@@ -67,7 +94,9 @@ extension EnrolmentAdmin {
         if let controller = nodes.first(where: { $0.isControlPlane && $0.internalIPv4 == address }) {
             return "that is the controller \(controller.name), which reaches the workers through its server"
         }
-        guard let other = nodes.first(where: { $0.name == name })?.internalIPv4, other != address else { return nil }
+        guard let other = nodes.first(where: { $0.name == name })?.internalIPv4, other != address,
+            self.shared.enrolment.records.move(of: name)?.ownAddress != address
+        else { return nil }
         return "the Node \(name) has the InternalIP \(other); give that address"
     }
 }

@@ -38,7 +38,9 @@ struct EnrolmentAdmin: AdminEnrolment {
         if terms.role == .controller { draft.issuer = try self.issuer(of: key) }
         draft.ephemeralSeconds = try self.ephemeralSeconds(of: request)
         draft.place = try self.place(of: request, terms)
+        draft.nodeAddress = try self.nodeAddressTerm(of: request, terms)
         let record = draft
+        try await self.expectWayToFirstWorker(invitedBy: record)
         let isDialled: Bool = (record.place.dial ?? record.worker.flatMap(self.shared.enrolment.worker)?.place.dial) != nil
         guard isDialled || !self.addresses(for: record).isEmpty else {
             throw AdminError(
@@ -77,13 +79,14 @@ struct EnrolmentAdmin: AdminEnrolment {
     }
 
     private func result(for record: InvitationRecord) -> InviteResult {
+        let isOff: Bool = self.isOffNodeNetwork(record)
         var invitation = Invitation(
             terms: record.terms, key: record.key, cluster: self.shared.proof.party.cluster,
-            isKubernetes: self.shared.settings.current.kubernetes != nil,
-            hasPodNetwork: self.shared.settings.current.kubernetes?.hasPodNetwork ?? false,
+            isKubernetes: self.shared.makesNodes(offNodeNetwork: isOff),
+            hasPodNetwork: !isOff && self.shared.settings.current.kubernetes?.hasPodNetwork ?? false,
             addresses: record.place.dial == nil ? self.addresses(for: record) : [])
         invitation.place = record.place
-        invitation.hasNodeNetwork = self.shared.routing.nodes != nil
+        invitation.hasNodeNetwork = self.shared.routing.nodes != nil && !isOff
         invitation.lacksEgress = invitation.hasNodeNetwork && self.shared.settings.current.egress == nil
         return InviteResult(string: invitation.text, invitation: InvitationRow(record))
     }

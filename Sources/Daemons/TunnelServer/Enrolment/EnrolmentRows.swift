@@ -17,6 +17,7 @@ extension InvitationRow {
         self.ephemeralSeconds = record.ephemeralSeconds
         self.dial = record.place.dial?.description
         self.nodeIp = record.place.nodeIP?.description
+        self.nodeAddress = record.nodeAddress.map { $0 == .granted }
     }
 }
 
@@ -27,6 +28,7 @@ extension EnrolmentList.Worker {
         self.ephemeralSeconds = record.ephemeralSeconds
         self.dial = record.place.dial?.description
         self.nodeIp = record.place.nodeIP?.description
+        self.nodeAddress = record.isOffNodeNetwork ? false : nil
     }
 }
 
@@ -78,6 +80,7 @@ extension EnrolmentBackup.Worker {
         self.ephemeralSeconds = record.ephemeralSeconds
         self.dial = record.place.dial?.description
         self.nodeIp = record.place.nodeIP?.description
+        self.nodeAddress = record.isOffNodeNetwork ? false : nil
     }
 }
 
@@ -90,6 +93,7 @@ extension MachineRecord {
         self.init(key: try Self.key(worker.token, worker.key, prefix: ""), since: worker.since)
         self.ephemeralSeconds = worker.ephemeralSeconds
         self.place = try WorkerPlace(parsingDial: worker.dial, nodeIP: worker.nodeIp)
+        self.isOffNodeNetwork = !(worker.nodeAddress ?? true)
         if let id = worker.nextToken { self.nextKey = try Self.key(id, worker.nextKey ?? Data(), prefix: "next_") }
     }
 

@@ -1,4 +1,5 @@
 import Addresses
+import AdminModel
 import ClusterAPI
 import ClusterRecords
 import Daemon
@@ -10,6 +11,7 @@ import NIOCore
 import ServerFiles
 import Settings
 import Support
+import Synchronization
 import TunnelTransport
 import TunnelWire
 
@@ -27,6 +29,7 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
     /// The cluster secret that was configured at the start.
     private let originalSecret: Token?
     private let configEnvironment: ConfigEnvironment
+    private let triedWorkers = Mutex<Set<String>>([])
 
     private static let kubeconfigLimit = 32 << 10
     private static let policyLimit = 16 << 10
@@ -53,12 +56,16 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
     func key(for dialer: Hello) -> AuthenticationKey? {
         guard dialer.role == .server else { return self.shared.enrolment.key(for: dialer) }
         self.splitWatch.note(dialer)
-        return dialer.isRequestLink && dialer.tokenID == PeerKey.tokenID ? self.rotation.key(sharedWith: dialer.name) : nil
+        return dialer.isRequestLink && dialer.tokenID == PeerKey.tokenID ? self.rotation.key(ofDialer: dialer.name) : nil
     }
 
     func respond(to request: LinkRequest, from peer: AuthenticatedPeer) async throws(RequestRefusal) -> LinkResponse {
         if request.kind == .getSecrets || request.kind == .putSecrets {
             do { return try await self.rotation.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
+        }
+        // A removed server's key is good for nothing else.
+        guard peer.hello.tokenID != PeerKey.tokenID else {
+            throw RequestRefusal("a server's own key is only for the cluster secret")
         }
         if request.kind == .compareTimelines {
             do { return try await self.splitWatch.respond(to: request, from: peer) } catch { throw RequestRefusal("\(error)") }
@@ -72,6 +79,8 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         do {
             if request.kind == .listSessions { return try self.sessions(of: peer) }
             if request.kind == .callBack { return try await self.callBack(peer, tag: request.body.peekInteger()) }
+            if request.kind == .tryOverlay { return try await self.tryOverlay(peer) }
+            if request.kind == .passTrial { return try await self.passTrial(peer) }
             guard request.kind == .join else {
                 try await self.leave(peer)
                 self.shared.logger.notice("worker has left", metadata: metadata)
@@ -98,30 +107,44 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
             let credential = request.credential
         else { throw EnrolmentError(.refused, "joining needs an invitation: get one with gotunnelctl invite") }
         let isWorker = invitation.terms.role == .worker
-        if isWorker, case .refused(let reason) = self.shared.rules.current.policy.mayConnect(client: name) {
-            throw EnrolmentError(.refused, reason)
-        }
-        if isWorker, let addresses = request.applicant.addresses,
-            let refusal = NodeNameCheck(name, in: self.shared)?.refusal(ofMachineWith: addresses, invitedBy: invitation)
-        {
-            throw EnrolmentError(.refused, refusal)
-        }
+        let applicant: Applicant = isWorker ? try self.review(request.applicant, peer, invitation) : request.applicant
         // First, so that a failure here does not use up the invitation.
         let controller = isWorker ? nil : try await self.controllerDetails(for: invitation)
         let place: WorkerPlace = try await self.writer.commit { [overdue] transaction throws(EnrolmentError) in
             try transaction.join(
-                name, invitation: key, credential: credential, keeping: request.currentTokenID, by: request.applicant,
+                name, invitation: key, credential: credential, keeping: request.currentTokenID, by: applicant,
                 overdue: isWorker ? overdue.current[name] : nil)
         }
         var answer = JoinAnswer(
             server: self.shared.name, addresses: self.shared.clientAddresses(for: place).map(\.text),
-            isKubernetes: self.shared.settings.current.kubernetes != nil,
+            isKubernetes: self.shared.makesNodes(offNodeNetwork: self.shared.enrolment.worker(name)?.isOffNodeNetwork ?? false),
             apiserver: self.shared.routing.watcher?.withView {
                 $0.clusterInfo.objects.values.compactMap(\.endpoint).first?.description
             },
             controller: controller)
         answer.place = isWorker ? JoinAnswer.Place(place) : nil
         return answer
+    }
+
+    /// Throws if the policy or Kubernetes keeps the worker out. Adds its Node, if it has one already.
+    private func review(_ applicant: Applicant, _ peer: AuthenticatedPeer, _ invitation: InvitationRecord) throws -> Applicant {
+        let name: String = peer.hello.name
+        let rules: ServerRules = self.shared.rules.current
+        if case .refused(let reason) = rules.policy.mayConnect(client: name) { throw EnrolmentError(.refused, reason) }
+        let records: Records = self.shared.enrolment.records
+        let isMember: Bool =
+            (invitation.place.nodeIP ?? records.worker(name)?.place.nodeIP ?? records.nodeAddress(of: .worker(name))) != nil
+        if applicant.wantsNodeNetwork, let refusal = rules.claims.refusalOfNodeNetwork(for: name, isMember: isMember) {
+            throw EnrolmentError(.refused, refusal)
+        }
+        guard let addresses = applicant.addresses, let check = NodeNameCheck(name, in: self.shared) else { return applicant }
+        if let refusal = check.refusal(ofMachineWith: addresses, invitedBy: invitation) {
+            throw EnrolmentError(.refused, refusal)
+        }
+        var known: Applicant = applicant
+        known.ownNode = check.ownNode(
+            ofMachineWith: addresses, source: HostPort(peer.address)?.address?.unmapped, in: self.shared)
+        return known
     }
 
     /// The cluster secret that a joining controller gets. Throws if there is none.
@@ -227,9 +250,28 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(answer)))
     }
 
+    private func tryOverlay(_ peer: AuthenticatedPeer) async throws -> LinkResponse {
+        _ = try self.enrolledKey(of: peer)
+        let name: String = peer.hello.name
+        // Each trial has other machines trace packets, so a worker gets one at a time.
+        guard self.triedWorkers.withLock({ $0.insert(name).inserted }) else {
+            throw EnrolmentError(.unanswered, "another trial of \(name) is running")
+        }
+        defer { self.triedWorkers.withLock { _ = $0.remove(name) } }
+        let trial: OverlayTrial = await OverlayProber(shared: self.shared, inquiries: self.inquiries).trial(of: name)
+        return LinkResponse(body: ByteBuffer(bytes: try JSONEncoder().encode(trial)))
+    }
+
+    private func passTrial(_ peer: AuthenticatedPeer) async throws -> LinkResponse {
+        _ = try self.enrolledKey(of: peer)
+        try await self.writer.commit { $0.passTrial(of: peer.hello.name) }
+        return LinkResponse()
+    }
+
     /// Runs until it is cancelled.
     func maintainRecords() async {
         await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.rotation.catchUpWithRemovals() }
             tasks.addTask { await self.forgetOldAddresses() }
             await self.maintainOwnRecords()
         }
@@ -291,6 +333,11 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
 }
 
 extension SharedState {
+    /// Off the node network, only the egress selector leads to a Node.
+    func makesNodes(offNodeNetwork: Bool) -> Bool {
+        self.settings.current.kubernetes != nil && (!offNodeNetwork || self.settings.current.egress != nil)
+    }
+
     /// Where clients dial the servers, this one first. A server that advertises nothing for clients is dialled as its peers do.
     var clientAddresses: [PeerAddress] {
         let settings = self.settings.current

@@ -43,4 +43,17 @@ extension NodeNameCheck {
         let hasNodeAddress: Bool = self.node?.internalIPv4.flatMap { nodeCIDR?.contains($0) } ?? false
         self.isLeftByWorker = hasNodeAddress || shared.routing.isTunnelled(name)
     }
+
+    /// The Node that the machine is already, and that reaches the cluster by itself. Two homes may both have a 192.168.1.10, so a
+    /// Node of another name counts only if the request comes from its address.
+    func ownNode(ofMachineWith addresses: [IPAddress], source: IPAddress?, in shared: SharedState) -> Applicant.OwnNode? {
+        let atSource: Node? = source.flatMap { address in
+            shared.routing.watcher?.withView { $0.nodes(withAddress: .address(address)).first { $0.internalIPv4 == address } }
+        }
+        guard let node = self.node ?? atSource, !node.isControlPlane, let address = node.internalIPv4, addresses.contains(address)
+        else { return nil }
+        let isReturning: Bool = shared.enrolment.records.move(of: self.name)?.ownAddress == address
+        let isDirect: Bool = !self.isLeftByWorker && !shared.routing.isTunnelled(node.name)
+        return isReturning || isDirect ? Applicant.OwnNode(name: node.name, address: address) : nil
+    }
 }

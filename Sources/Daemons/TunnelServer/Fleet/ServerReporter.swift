@@ -1,5 +1,6 @@
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Daemon
 import NodeNetwork
 import Support
@@ -18,6 +19,7 @@ struct ServerReporter: Sendable {
     let split: Live<SplitVerdict>
     let loops: PerLoop<ServerLoop>
     let cluster: any ClusterEngine
+    let store: RecordStore
     /// See `RestartWatch`.
     let restartRisks = Live<[DaemonReport.Finding]>([])
     /// What the `FleetMonitor` has found about the quorum and this server's clock.
@@ -27,7 +29,10 @@ struct ServerReporter: Sendable {
     var machineFindings: [DaemonReport.Finding] {
         let elections: String? = ServerStatus.warning(aboutElections: self.directory.recentElections)
         let leadership: [DaemonReport.Finding] = elections.map { [DaemonReport.Finding(ReportedFinding.leadership, $0)] } ?? []
-        return self.restartRisks.current + self.clusterRisks.current + leadership
+        let secret: [DaemonReport.Finding] = [self.store.records.rotationIsDue].compactMap(\.self).map {
+            .init("cluster secret", "the removed controller \($0) still knows it; run gotunnelctl cluster rotate-secret")
+        }
+        return self.restartRisks.current + self.clusterRisks.current + leadership + secret
             + MachineFindings.current(
                 network: self.nodeDevice?.report.status, budget: self.budget, certificates: self.certificates)
     }

@@ -33,7 +33,7 @@ final class InquiryRouter: Sendable {
         switch machine.kind {
         case .nodeWithoutDaemon: return InquiryAnswer(refusal: "it runs no gotunnel")
         case .server where machine.name == self.shared.name:
-            return await self.desk.answer(request.inquiry, from: self.shared.name)
+            return await self.answer(request.inquiry, from: self.shared.name)
         case .server: return await self.pass(named, to: machine.name)
         case .worker:
             if let answer = await self.askOwnClient(named) { return answer }
@@ -53,9 +53,14 @@ final class InquiryRouter: Sendable {
             throw RequestRefusal("this version does not know that inquiry")
         }
         if asked.machine == self.shared.name, asked.role != .worker {
-            return LinkResponse(body: await self.desk.answer(asked.inquiry, from: peer.hello.name).body)
+            return LinkResponse(body: await self.answer(asked.inquiry, from: peer.hello.name).body)
         }
         return LinkResponse(body: (await self.askOwnClient(asked) ?? InquiryAnswer(refusal: "it is not linked")).body)
+    }
+
+    private func answer(_ inquiry: Inquiry, from server: String) async -> InquiryAnswer {
+        inquiry.action == .call
+            ? await WayBack(shared: self.shared).answer(inquiry) : await self.desk.answer(inquiry, from: server)
     }
 
     /// Nil if the client has no link to this server.

@@ -133,6 +133,7 @@ package final class GotunnelServer: Service {
             tasks.addTask { await self.watchKubernetes() }
             tasks.addTask { await ApiserverFollower(self.shared)?.run(group: self.group) }
             tasks.addTask { await cancelWhenGracefulShutdown { await self.enrolment.maintainRecords() } }
+            tasks.addTask { await MoveKeeper(shared: self.shared, writer: self.enrolment.writer).run() }
             // The split watch throws only when it is cancelled.
             tasks.addTask { try? await cancelWhenGracefulShutdown { try await self.enrolment.splitWatch.run() } }
             await self.serveAndDrain()

@@ -81,7 +81,8 @@ struct ServerAssembly {
         let reporter = ServerReporter(
             directory: self.shared.directory, admission: self.shared.admission, services: self.shared.services,
             clusterSettings: self.shared.clusterSettings, nodeDevice: self.shared.nodeDevice, budget: self.shared.budget,
-            certificates: reloader.certificates, split: self.shared.split, loops: self.loops, cluster: self.engine)
+            certificates: reloader.certificates, split: self.shared.split, loops: self.loops, cluster: self.engine,
+            store: self.shared.enrolment)
         return FleetMonitor(
             settings: self.shared.settings, rules: self.shared.rules, directory: self.shared.directory,
             routing: self.shared.routing, logger: self.shared.logger, admission: self.shared.admission,

@@ -10,7 +10,8 @@ extension NodeTable {
         let nodes: [Node] = input.nodes ?? []
         guard nodes.contains(where: input.announcesAnotherAddress) else { return [:] }
         func tunnelAddress(of node: Node) -> NodeAddress? {
-            self.workers[node.name] ?? (input.isNonWorker(node) ? node.internalIPv4?.node : nil)
+            let own: NodeAddress? = input.isNonWorker(node) ? node.internalIPv4?.node : nil
+            return input.moves[node.name] == nil ? self.workers[node.name] ?? own : own
         }
         var holders: [Host: String] = [:]
         for node in nodes where !input.isWorker(node) { for address in node.addresses { holders[address] = node.name } }

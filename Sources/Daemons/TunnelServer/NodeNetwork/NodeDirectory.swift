@@ -29,6 +29,7 @@ final class NodeDirectory: Sendable {
         var programs: [String: ProgramPorts] = [:]
         /// By worker, and by the server that has the session.
         var sharedAddresses: [String: [ServerName: [RouteClaims.SharedAddress]]] = [:]
+        var clientsWithoutPackets: Set<String> = []
         var obstacles: [String: Obstacle] = [:]
         var readiness: Readiness = .starting
     }
@@ -50,15 +51,17 @@ final class NodeDirectory: Sendable {
 
     var current: NodeTable { self.table.withLock { $0 } }
 
+    func hasNodeAddress(_ client: String) -> Bool { self.table.withLock { $0.hasNodeAddress(client) } }
+
     /// What a worker is told. If it has no address and is no ordinary Node, one is requested.
     /// - Parameter place: nil unless its session has an enrolled token.
     func info(for worker: String, earlier: NodeAddress?, place: WorkerPlace?) -> NodeNetworkInfo {
         let request = AddressRequest(.worker(worker), earlier: earlier?.ip, isEnrolled: place != nil)
-        var (info, address) = self.table.withLock { ($0.info, $0.workers[worker]) }
+        let (info, address, hasNodeAddress) = self.table.withLock { ($0.info, $0.workers[worker], $0.hasNodeAddress(worker)) }
         let (readiness, obstacle, isNew): (Readiness, Obstacle?, Bool) = self.state.withLock { state in
             (
                 state.readiness, state.obstacles[worker],
-                address == nil && place?.nodeIP == nil && state.wanted.updateValue(request, forKey: worker) == nil
+                !hasNodeAddress && place?.nodeIP == nil && state.wanted.updateValue(request, forKey: worker) == nil
             )
         }
         if isNew { self.changes.continuation.yield() }
@@ -69,8 +72,9 @@ final class NodeDirectory: Sendable {
             guard case .refused(let reason)? = obstacle else { return NodeNetworkInfo() }
             return NodeNetworkInfo(problem: reason)
         case .ready:
-            info.address = address
-            return info
+            var own: NodeNetworkInfo = info
+            own.address = address
+            return own
         }
     }
 
@@ -82,6 +86,15 @@ final class NodeDirectory: Sendable {
     /// An empty text is no problem.
     func setProblem(_ text: String, of worker: String) {
         self.state.withLock { $0.workerProblems[worker] = text.isEmpty ? nil : text }
+    }
+
+    /// The enrolled clients of Nodes that are linked here, and do not ask for the node network.
+    var clientsWithoutPackets: Set<String> { self.state.withLock { $0.clientsWithoutPackets } }
+
+    func set(isWithoutPackets: Bool, _ client: String) {
+        self.state.withLock { state in
+            if isWithoutPackets { state.clientsWithoutPackets.insert(client) } else { state.clientsWithoutPackets.remove(client) }
+        }
     }
 
     /// By the names of the ordinary Nodes' clients.

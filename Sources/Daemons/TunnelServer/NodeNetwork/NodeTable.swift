@@ -21,85 +21,6 @@ struct NodeTable: Sendable {
     typealias Origin = PacketSwitch.Origin
     typealias Decision = PacketSwitch.Decision
 
-    /// What a table is made of.
-    struct Input: Equatable {
-        var name: ServerName
-        var range: CIDR
-        var addresses: [AddressHolder: NodeAddressRecord]
-        /// The InternalIPs that the operator has stated for ordinary Nodes, by the name of their client.
-        var ordinary: [String: IPAddress] = [:]
-        /// The other servers that carry packets now, with their InternalIP if they have one.
-        var peers: [ServerName: IPAddress?] = [:]
-        /// The peers' InternalIPs that this machine reaches within its private network.
-        var neighbours: Set<IPAddress> = []
-        /// The Nodes that are known to lie outside that network.
-        var distantNodes: Set<IPAddress> = []
-        /// See `StrayNodes.guarded`.
-        var strayNodes: [IPAddress: String] = [:]
-        var reachesLANHosts: Bool = true
-        /// During a live upgrade of this server, its sessions are yet to be resumed, and the LAN does not stand in for them.
-        var isUpgrading: Bool = false
-        /// Nil until they are loaded.
-        var nodes: [Node]?
-        var tunnelled: Set<String> = []
-        var internalIP: IPAddress?
-        /// The endpoints of the Service `kubernetes`.
-        var apiservers: [IPAddress] = []
-        /// The addresses of this machine's interfaces.
-        var ownAddresses: Set<IPAddress> = []
-        var clusterPorts: [PortRange] = []
-        var ownPorts: [PortRange] = []
-        /// The apiserver's ports other than the usual one, if workers reach them by packets and not by interception.
-        var apiserverPorts: [PortRange] = []
-        var lanHosts: [LANHost] = []
-        var opensPodPorts: Bool = false
-        /// Where this machine's host-network pods listen.
-        var podPorts: [Int] = []
-        var ownPrograms: ProgramPorts?
-        /// Those of the ordinary Nodes, by the name of their client.
-        var programs: [String: ProgramPorts] = [:]
-        var serviceRanges: [CIDR] = []
-        /// Sorted, so that a list that is cut keeps those of the apiserver and the cluster's DNS.
-        var clusterIPs: [IPAddress] = []
-        var clusterCIDRs: [CIDR] = []
-        /// This speaks for the Nodes that `nodes` leaves out.
-        var isDualStack: Bool = false
-        /// What an earlier process knew, for as long as `nodes` is nil.
-        var ipv6InternalIPs: [IPAddress: IPAddress] = [:]
-        var announced: [IPAddress: IPAddress] = [:]
-        var closedOverlays: [IPAddress] = []
-
-        var hasIPv6: Bool {
-            self.isDualStack || (self.clusterCIDRs + (self.nodes ?? []).flatMap(\.podCIDRs)).contains(where: \.network.isIPv6)
-        }
-
-        /// The start of the range, up to its highest worker. It begins as a /24 and doubles, so workers seldom have to be told.
-        var usedRange: CIDR {
-            var used = CIDR(around: self.range.network, length: max(self.range.length, 24))
-            for case (.worker, let record) in self.addresses where self.range.contains(record.address) {
-                while !used.contains(record.address) { used = CIDR(around: used.network, length: used.length - 1) }
-            }
-            return used
-        }
-
-        /// The addresses that the cluster's other servers may have, if one of them is down and so has no record.
-        func absentControllers(of known: Set<ServerName>, earlier: [IPAddress]) -> [IPAddress] {
-            guard !known.isSubset(of: self.peers.keys) else { return [] }
-            let remembered: [IPAddress] = earlier + self.peers.values.compactMap(\.self)
-            let others: Set<IPAddress> = Set(remembered).filter { $0 != self.internalIP && !self.ownAddresses.contains($0) }
-            guard others.count < known.count else { return earlier }
-            return earlier + (self.nodes ?? []).filter(\.isControlPlane).compactMap(\.internalIPv4)
-        }
-
-        /// Whether the Node keeps its own InternalIP, as controllers, ordinary Nodes and Nodes without a daemon do.
-        func isNonWorker(_ node: Node) -> Bool {
-            node.isControlPlane || (!self.tunnelled.contains(node.name) && !self.isWorker(node))
-        }
-
-        /// A revoked worker counts too, because its kubelet may still report any address, until it joins as an ordinary Node.
-        func isWorker(_ node: Node) -> Bool { self.addresses[.worker(node.name)] != nil && self.ordinary[node.name] == nil }
-    }
-
     private(set) var owners: [NodeAddress: Owner] = [:]
     private(set) var workers: [String: NodeAddress] = [:]
     /// By its IPv6 InternalIP, each non-worker that has one.
@@ -110,6 +31,12 @@ struct NodeTable: Sendable {
     /// The servers and ordinary Nodes for which the LAN stands in, unencrypted, while they have no link.
     private var neighbours: Set<NodeAddress> = []
     private var distantNodes: Set<NodeAddress> = []
+    /// By address, the names of the Nodes without a daemon, apart from the isolated ones.
+    private(set) var nodesWithoutDaemon: [NodeAddress: String] = [:]
+    /// Such a Node would send its answers to its default route, unencrypted.
+    private var isolatedNodes: Set<NodeAddress> = []
+    /// See `Input.moves`.
+    private(set) var moves: [String: NodeMove] = [:]
     /// How many non-workers do not fit into NODE_NETWORK, so that workers do not reach them, or not by IPv6.
     private(set) var untold: (ipv4: Int, ipv6: Int) = (0, 0)
     /// Each client's own address is added when it is sent.
@@ -131,6 +58,7 @@ struct NodeTable: Sendable {
             case .server(let name): self.owners[address] = name == input.name ? .own : .server(name, isInternalIP: false)
             }
         }
+        self.moves = input.moves
         self.addNonWorkers(input)
         let ipv6InternalIPs: [NodeAddress: IPv6Address] = self.addIPv6InternalIPs(input)
         ranges.sort { ($0.length, $0.network.ipv4 ?? 0) < ($1.length, $1.network.ipv4 ?? 0) }
@@ -265,8 +193,21 @@ struct NodeTable: Sendable {
             add(address, .ordinary(name))
             if let number = address.node, self.owners[number] == .ordinary(name) { self.workers[name] = number }
         }
+        for (name, move) in input.moves.sorted(by: { $0.key < $1.key }) {
+            add(move.carriedAddress, .ordinary(name))
+            if self.workers[name] == nil, let number = move.carriedAddress?.node { self.workers[name] = number }
+        }
         let nonWorkers = (input.nodes ?? []).filter(input.isNonWorker)
-        for node in nonWorkers { add(node.internalIPv4, .nodeWithoutDaemon) }
+        for node in input.nodes ?? [] {
+            let address: IPAddress? = input.isNonWorker(node) ? node.internalIPv4 : input.formerAddress(of: node)
+            add(address, .nodeWithoutDaemon)
+            guard let number = address?.node, self.owners[number] == .nodeWithoutDaemon else { continue }
+            if input.isolatedNodes.contains(where: { $0.matches(node.name) }), !node.isControlPlane {
+                self.isolatedNodes.insert(number)
+            } else {
+                self.nodesWithoutDaemon[number] = node.name
+            }
+        }
         // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
         for address in input.apiservers {
             let internalIP: NodeAddress? = nonWorkers.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.node
@@ -312,9 +253,20 @@ struct NodeTable: Sendable {
         }
     }
 
+    /// Whether the client has an address of the range, and not merely its InternalIP.
+    func hasNodeAddress(_ client: String) -> Bool { self.workers[client].flatMap { self.owners[$0] } == .worker(client) }
+
+    /// Whether that is the InternalIP of an ordinary Node which is on trial with this node address.
+    private func isFormerAddress(_ source: NodeAddress?, of address: NodeAddress) -> Bool {
+        guard let source, case .ordinary(let name)? = self.owners[source] else { return false }
+        return self.workers[name] == address
+    }
+
     func route(_ packet: Packet, from origin: Origin) -> Decision {
         let source: NodeAddress? = self.node(at: packet.source)
-        if case .worker(let address) = origin, source != address { return .drop(.forbidden) }
+        if case .worker(let address) = origin, source != address, !self.isFormerAddress(source, of: address) {
+            return .drop(.forbidden)
+        }
         // This server may know of a revocation that the peer does not.
         if origin == .peer, source.flatMap({ self.owners[$0] }) == nil, !self.lanHosts.contain(packet.source) {
             return .drop(.forbidden)
@@ -327,6 +279,7 @@ struct NodeTable: Sendable {
         case (.worker(let name)?, _): return .worker(name, mayRelay: origin != .peer)
         case (.ordinary(let name)?, .worker), (.ordinary(let name)?, .peer):
             return .worker(name, mayRelay: origin != .peer, orDevice: mayTakeLAN)
+        case (.nodeWithoutDaemon?, .worker) where destination.map(self.isolatedNodes.contains) ?? false: return .drop(.noRoute)
         case (.nodeWithoutDaemon?, .worker) where hasDevice && isDistant: return .guardedDevice
         case (.own?, .worker), (.own?, .peer), (.nodeWithoutDaemon?, .worker): return hasDevice ? .device : .drop(.noRoute)
         case (.server(let name, _)?, .worker): return .server(name, orDevice: mayTakeLAN)

@@ -13,6 +13,7 @@ struct NodeTableChanges {
     private var records = Records()
     private var addresses: [AddressHolder: NodeAddressRecord] = [:]
     private var ordinary: [String: IPAddress] = [:]
+    private var moves: [String: NodeMove] = [:]
     /// The last input, without what grows with the number of workers.
     private var basis: NodeTable.Input?
     /// That of the last table.
@@ -25,12 +26,16 @@ struct NodeTableChanges {
         self.records = records
         for (key, value) in changes {
             if let name = RecordKind.worker.name(in: key) { self.ordinary[name] = MachineRecord(value)?.place.nodeIP }
+            if let name = RecordKind.move.name(in: key) {
+                self.moves[name] = NodeMove(value).flatMap { $0.phase == .moved ? nil : $0 }
+            }
             guard let holder = RecordKind.node.name(in: key).map(AddressHolder.init) else { continue }
             let new = NodeAddressRecord(value)
             let old: NodeAddressRecord? = self.addresses[holder]
             self.addresses[holder] = new
             // What a worker's Node announces is mapped to the worker's address, so that map changes with it.
-            if case .worker(let name) = holder, self.ordinary[name] == nil, self.basis?.tunnelled.contains(name) != true,
+            if case .worker(let name) = holder, self.ordinary[name] == nil, self.moves[name] == nil,
+                self.basis?.tunnelled.contains(name) != true,
                 [old, new].compactMap({ $0?.address }).allSatisfy({ self.usedRange?.contains($0) ?? false })
             {
                 workers.updateValue(new?.released == nil ? new?.address.node : nil, forKey: name)
@@ -41,8 +46,10 @@ struct NodeTableChanges {
         var full: NodeTable.Input = input
         full.ordinary = self.ordinary
         full.addresses = self.addresses
+        full.moves = self.moves
         var basis: NodeTable.Input = input
         basis.ordinary = self.ordinary
+        basis.moves = self.moves
         basis.nodes = full.nodes?.filter { full.isNonWorker($0) || full.announcesAnotherAddress($0) }.sorted { $0.name < $1.name }
         // A Node stays on that list when it becomes a worker that still reports its old address.
         basis.tunnelled = Set((basis.nodes ?? []).filter { !full.isNonWorker($0) }.map(\.name))

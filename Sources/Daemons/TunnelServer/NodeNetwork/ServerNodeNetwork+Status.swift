@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import ClusterAPI
+import ClusterRecords
 import Kubernetes
 import NodeNetwork
 import TunnelWire
@@ -59,11 +60,20 @@ extension ServerNodeNetwork {
             case .server(let name, isInternalIP: false): return NodeAddressStatus("\(number)", carrier: .init(.controller, name))
             case .worker(let name):
                 let status = NodeAddressStatus("\(number)", carrier: .init(.worker, name))
+                let move: NodeMove? = table.moves[name]
                 if self.routing.packetCarriers(of: name).isEmpty {
+                    // Its Node has gone back, and the address is only kept for it.
+                    if move?.phase == .outside, reported[name]?.node != number { return nil }
                     return status.with(
                         .offline, linked.contains(name) ? "its client has no node_network" : "its client is not linked")
                 }
                 if let problem = self.routing.nodes?.problem(of: name) { return status.with(.offline, "on \(name): \(problem)") }
+                guard move == nil else {
+                    return status.with(
+                        .onTrial,
+                        "its Node keeps its own way to the cluster until it has the address \(number); repeat gotunnelctl join there"
+                    )
+                }
                 guard let other = reported[name], other.node != number else { return status }
                 return status.with(
                     .wrongInternalIP, "its Node has the InternalIP \(other); start its kubelet with --node-ip=\(number)")
@@ -145,7 +155,7 @@ extension ServerNodeNetwork {
             case .worker(let name):
                 let address: IPAddress = node.uniqueLocal.ip
                 // Its IPv4 address tells if it is offline.
-                guard let carriesIPv6 = self.routing.carriesIPv6(name) else { return nil }
+                guard table.moves[name] == nil, let carriesIPv6 = self.routing.carriesIPv6(name) else { return nil }
                 guard carriesIPv6 else { return lacking(name, at: address) }
                 let status = NodeAddressStatus("\(address)", isIPv6: true, carrier: .init(.worker, name))
                 guard let other = reported[name], other != address else { return status }

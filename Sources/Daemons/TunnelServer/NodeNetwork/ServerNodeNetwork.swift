@@ -160,7 +160,7 @@ struct ServerNodeNetwork: Sendable {
         }
         guard await self.storeDefaults() else { return .serverFailed }
         var obstacles: Obstacles = [:]
-        let waiting = nodes.takeRequests().filter { table.workers[$0.key] == nil }
+        let waiting = nodes.takeRequests().filter { !table.hasNodeAddress($0.key) }
         // Workers that had an address come first, or a new worker might be given that address.
         var queue: ArraySlice<AddressRequest> = waiting.sorted {
             ($0.value.earlier?.ipv4 ?? .max, $0.key) < ($1.value.earlier?.ipv4 ?? .max, $1.key)
@@ -282,6 +282,7 @@ struct ServerNodeNetwork: Sendable {
         input.ownPorts = settings?.nodeNetwork.allowedPorts ?? []
         input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? records.isOn(byDefault: .podPorts)
         input.lanHosts = self.clusterSettings.current.settings.lanHosts ?? []
+        input.isolatedNodes = self.clusterSettings.current.settings.isolatedNodes ?? []
         let pinnedPorts = Set(self.announcer.clusterInfo.pinned.map(\.port))
         input.apiserverPorts = pinnedPorts.subtracting([6_443]).sorted().map { PortRange($0...$0) }
         input.podPorts = self.nodeDevice?.podPorts ?? []

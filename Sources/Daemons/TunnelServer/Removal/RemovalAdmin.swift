@@ -15,6 +15,7 @@ struct RemovalAdmin {
 
     let shared: SharedState
     let writer: RecordWriter
+    let rotation: SecretRotation
     /// The clients that this server reports as missing.
     let missing: Set<String>
 
@@ -40,6 +41,9 @@ struct RemovalAdmin {
         let confirmation: Confirmation = await Confirmation.collect(from: self.shared.cluster)
         for (server, reason) in confirmation.missing.sorted(by: { $0.key < $1.key }) {
             result.remaining.append("\(server) has not confirmed the removal, and may still accept \(plan.name): \(reason)")
+        }
+        if result.role == .controller, self.shared.enrolment.records.rotationIsDue != nil {
+            result.remaining.insert(contentsOf: await self.rotate(without: plan), at: 0)
         }
         if let split = self.shared.split.current.status { result.remaining.append("\(split.message); see gotunnelctl doctor") }
         return result
@@ -93,6 +97,8 @@ struct RemovalAdmin {
     private func removeController(_ plan: RemovalPlan) async throws {
         let name: ServerName = plan.name
         if plan.voter != nil { try await self.takeVote(plan) }
+        // Before the record of its removal, after which a repeated command finds nothing to do.
+        if plan.needsRotation { try await self.writer.administer { $0.requireRotation(without: name) } }
         try await self.retire(plan, isFinal: true)
         let view: ClusterView = await self.shared.cluster.view(within: Self.departureTime) { view in
             !view.linked.contains(name) && !view.members.contains { $0.name == name }
@@ -102,6 +108,16 @@ struct RemovalAdmin {
                 409, "\(name) has lost its vote but still runs; stop it, then repeat this command")
         }
         if view.retired.contains(name) { try await self.shared.cluster.perform(.forgetVoter(name)) }
+    }
+
+    /// Returns what is left for the operator.
+    private func rotate(without plan: RemovalPlan) async -> [String] {
+        do {
+            _ = try await self.rotation.rotateAfterRemoval()
+            return []
+        } catch {
+            return ["it still knows the cluster secret, which the leader replaces as soon as it can: \(error)"]
+        }
     }
 
     private func takeVote(_ plan: RemovalPlan) async throws {

@@ -35,6 +35,13 @@ struct RemovalPlan {
         return keys.contains { self.records[$0] != nil } || self.records.nodeAddress(of: .server(self.name)) != nil
     }
 
+    /// `cluster remove` and a restore leave a record too, but do not rotate.
+    var needsRotation: Bool {
+        guard self.hasClusterSecret else { return false }
+        if case .removed? = self.records.formerController(self.name)?.fate { return self.isController }
+        return true
+    }
+
     var isWorker: Bool {
         if self.records.worker(self.name) != nil || self.isOnline || !self.reservedPorts.isEmpty { return true }
         if self.isMissed, !self.records.hasRemoved(worker: self.name) { return true }
@@ -131,12 +138,15 @@ struct RemovalPlan {
                 "these workers have no other link at present: \(PrintableText.list(self.dependants, limit: 10))")
         }
         if result.changed { result.effects.append("it is no longer listed, dialled, or reported as down") }
-        result.remaining = self.records.waysBack(for: self.name, as: .controller, at: now)
+        if self.needsRotation {
+            result.effects.append("the cluster secret is replaced, and open invitations for controllers are cancelled")
+        }
+        if !self.hasClusterSecret { result.remaining.append("unless its disk is erased, revoke its certificate") }
+        if self.hasClusterSecret, self.view.leadership?.engine == .etcd {
+            result.remaining.append("unless its disk is erased, end its access to etcd")
+        }
         result.remaining += [
             "if the machine stays in use or comes back, and has not left yet, run there: gotunnelctl leave --force",
-            self.hasClusterSecret
-                ? "unless its disk is erased, it knows the cluster secret: gotunnelctl cluster rotate-secret"
-                : "unless its disk is erased, revoke its certificate",
             "take its address out of DNS and load balancers; other machines' configuration files may keep it",
         ]
     }

@@ -1,4 +1,6 @@
 import Addresses
+import ClusterAPI
+import ClusterRecords
 import Identity
 import Kubernetes
 import Settings
@@ -80,6 +82,27 @@ struct ClaimPolicy: Sendable {
             RouteClaims(isNode: claims.isNode && isBoundToName, carriesPackets: claims.carriesPackets, destinations: allowed),
             refused
         )
+    }
+
+    /// Nil if the client may send and get packets. One that does so already loses that only by the key itself.
+    func refusalOfNodeNetwork(for client: String, in records: Records) -> String? {
+        let enrolment: MachineRecord? = records.worker(client)
+        if enrolment?.isOffNodeNetwork ?? false { return MachineRecord.refusalOfNodeNetwork(for: client) }
+        return self.refusalOfNodeNetwork(
+            for: client, isMember: enrolment?.place.nodeIP != nil || records.nodeAddress(of: .worker(client)) != nil)
+    }
+
+    func refusalOfNodeNetwork(for client: String, isMember: Bool) -> String? {
+        let entries: [(policy: ClientPolicy, isCluster: Bool)] = self.sections.compactMap { section in
+            section.policies.first { $0.pattern.matches(client) }.map { ($0, section.isCluster) }
+        }
+        let isStated: Bool = entries.contains { $0.policy.nodeNetwork ?? false }
+        let closed = entries.first { !($0.policy.nodeNetwork ?? (isMember || isStated || !$0.policy.isOnlyConsumer)) }
+        return closed.map { policy, isCluster in
+            let path = "clients.\"\(policy.pattern)\".node_network"
+            return "the policy keeps \(client) off the node network: join with --no-node-network, or set "
+                + (isCluster ? "\(path): true in the cluster settings" : "server.\(path): true")
+        }
     }
 
     private func refusal(of client: String, key: String, unless allows: (ClientPolicy) -> Bool) -> String? {

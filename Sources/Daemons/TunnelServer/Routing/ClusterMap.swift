@@ -95,6 +95,12 @@ final class ClusterMap: Sendable {
 
     func isTunnelled(_ name: String) -> Bool { self.state.withLock { $0.tunnelled.contains(name) } }
 
+    /// For a Node that is reached without its client again.
+    func forgetTunnelled(_ name: String) {
+        let wasKnown: Bool = self.state.withLock { !$0.claims.isOnline(node: name) && $0.tunnelled.remove(name) != nil }
+        if wasKnown { self.changes.continuation.yield() }
+    }
+
     /// Forgets the names that have neither a Node nor a client, so that they can be used again. Returns the rest.
     func pruneTunnelled() -> Set<String> {
         self.watcher?.withView { view in

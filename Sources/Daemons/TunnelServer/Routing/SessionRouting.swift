@@ -1,4 +1,5 @@
 import Addresses
+import ClusterAPI
 import ClusterRecords
 import Daemon
 import Identity
@@ -43,6 +44,11 @@ final class SessionRouting {
     private var deviceProblem: String = "" {
         didSet { if self.deviceProblem != oldValue { self.table.nodes?.setProblem(self.deviceProblem, of: self.client) } }
     }
+    private var isWithoutPackets: Bool = false {
+        didSet {
+            if self.isWithoutPackets != oldValue { self.table.nodes?.set(isWithoutPackets: self.isWithoutPackets, self.client) }
+        }
+    }
     /// The only source that the client's packets may have; nil if it may send none.
     private(set) var nodeAddress: NodeAddress?
     /// Without a link, other servers must not send packets for the client to this one.
@@ -71,7 +77,7 @@ final class SessionRouting {
 
     func setLinked(_ isLinked: Bool) {
         self.isLinked = isLinked
-        if self.claimed.carriesPackets { self.applyRules() }
+        if self.claimed.isNode { self.applyRules() }
     }
 
     /// A client sends ROUTES on each new link. Either end may be a new process by then, so everything is announced again.
@@ -120,6 +126,7 @@ final class SessionRouting {
         allowed.locator = self.details.place.flatMap { self.paths?.locator(seenAt: self.details.source, place: $0) }
         allowed.isOrdinaryNode = allowed.isNode && self.details.place?.nodeIP != nil
         if self.nodeAddress != nil, !allowed.isOrdinaryNode { allowed.sharedAddresses = self.sharedAddresses }
+        self.isWithoutPackets = allowed.isNode && !self.claimed.carriesPackets && self.isLinked && self.details.place != nil
         self.table.nodes?.set(programs: allowed.isOrdinaryNode ? self.claimed.device?.programs : nil, of: self.client)
         self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }
@@ -152,7 +159,15 @@ final class SessionRouting {
         if !isAllowed {
             info.problem = self.holdsName ? "a shared token does not prove a node's name" : "another installation has this name"
         } else if let nodes = self.table.nodes {
-            info = nodes.info(for: self.client, earlier: self.claimed.device?.address, place: self.details.place)
+            let records: Records = self.access.enrolment.records
+            if let refusal = self.rules.current.claims.refusalOfNodeNetwork(for: self.client, in: records) {
+                info.problem = WireText.clean(refusal)
+            } else {
+                info = nodes.info(for: self.client, earlier: self.claimed.device?.address, place: self.details.place)
+            }
+            let phase: NodeMove.Phase = records.move(of: self.client)?.phase ?? .moved
+            info.isOnTrial = phase != .moved
+            info.keepsWayToApiserver = phase == .onTrial || phase == .onTrialAsOrdinaryNode
         }
         self.nodeAddress = info.address
         guard self.isListening, info != self.lastNetwork else { return }

@@ -47,6 +47,8 @@ package struct NodeAssignmentFile: Sendable {
         var programs: StoredPrograms?
         var hostPrograms: [String: StoredPrograms]?
         var programsBehindRouters: [String: StoredPrograms]?
+        var isOnTrial: Bool?
+        var ordinaryAddress: String?
     }
 
     private struct StoredPrograms: Codable, Sendable {
@@ -139,6 +141,9 @@ package struct NodeAssignmentFile: Sendable {
             return .controller(controller)
         }
         if document.hosts.contains(document.address) { return .ordinaryNode(fallbacks: fallbacks) }
+        if document.isOnTrial ?? false {
+            return .onTrial(ordinaryAddress: Self.addresses([document.ordinaryAddress ?? ""]).first)
+        }
         var portsByNode: [IPAddress: Set<PortRange>] = [:]
         for stored in document.hostPorts ?? [] {
             let ports = Set(stored.ports.compactMap { PortRange($0) })
@@ -208,6 +213,10 @@ package struct NodeAssignmentFile: Sendable {
             if !controller.strayNodes.isEmpty {
                 document.strayNodes = Dictionary(uniqueKeysWithValues: controller.strayNodes.map { ("\($0)", $1) })
             }
+        }
+        if assignment.isOnTrial {
+            document.isOnTrial = true
+            document.ordinaryAddress = assignment.ordinaryAddress?.description
         }
         document.neighbours = learned.neighbours.map(\.description)
         document.closedOverlays = assignment.closedOverlays.map(\.description)

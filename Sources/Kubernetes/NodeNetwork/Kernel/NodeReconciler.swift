@@ -126,7 +126,8 @@ struct NodeReconciler: Sendable {
         guard assignment.opensPodPorts || !input.isWorker, let listeners = try? BoundSocket.all(.tcp) else { return }
         let datagramSockets: [BoundSocket]? = try? BoundSocket.all(.udp)
         let sockets: [BoundSocket] = listeners + (datagramSockets ?? [])
-        let addresses = Set([assignment.address, assignment.controller?.internalIP, assignment.ipv6?.address].compactMap(\.self))
+        let internalIP: IPAddress? = assignment.controller?.internalIP ?? assignment.ordinaryAddress
+        let addresses = Set([assignment.address, internalIP, assignment.ipv6?.address].compactMap(\.self))
         let pods: Set<UInt64> = self.cgroups.pods(among: Set(sockets.map(\.cgroup)))
         if assignment.opensPodPorts { input.podPorts = PodPorts.select(from: sockets, at: addresses, pods: pods) }
         guard !input.isWorker else { return }

@@ -16,6 +16,7 @@ extension KernelState.Family {
             routes += plan.input.podPorts.map { NodeRoute(.other("\($0)", via: .hostNetworkPod)) }
             routes += plan.reportedInterfaces
         }
+        if plan.input.isOnTrial { return routes + plan.reportedTrial }
         guard plan.input.isWorker else { return routes + plan.reportedLANHosts }
         return routes + self.list.entries.flatMap(self.reportedLANHosts) + plan.reportedNodes(misrouted: misrouted)
     }
@@ -55,6 +56,14 @@ extension NodePlan {
                 "it cannot have the role \(stated), and stays \(entry.role) (\(entry.reason)); remove it from kubernetes.interfaces"
             return NodeRoute(.other("from \(entry.name)", via: .interface), .interfaceRole, reason)
         }
+    }
+
+    fileprivate var reportedTrial: [NodeRoute] {
+        let nodes: [NodeRoute] = self.otherNodes.filter { !self.localAddresses.contains($0) }.map { NodeRoute(.node($0)) }
+        guard self.family == .ipv4 else { return nodes }
+        let reason: String =
+            "its Node keeps its own way to the cluster until it has the address \(self.assignment.address); repeat gotunnelctl join"
+        return nodes + [NodeRoute(.other("this worker", via: .ownRoute), .onTrial, reason)]
     }
 
     /// On a controller or an ordinary Node.

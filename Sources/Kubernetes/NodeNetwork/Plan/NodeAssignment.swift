@@ -13,6 +13,9 @@ package struct NodeAssignment: Sendable, Equatable {
         /// A machine that reaches the other Nodes through the device. It knows what each of `nonWorkers` admits besides
         /// `clusterPorts`.
         case worker(portsByNode: [IPAddress: Set<PortRange>])
+        /// A Node that is becoming a worker. Only packets from its node address take the new way, and all others the one that they
+        /// had: none of gotunnel's, or that of an ordinary Node with this InternalIP.
+        case onTrial(ordinaryAddress: IPAddress?)
     }
 
     package struct Controller: Sendable, Equatable {
@@ -81,14 +84,26 @@ package struct NodeAssignment: Sendable, Equatable {
     /// Nil on another machine.
     package var controller: Controller? { if case .controller(let controller) = self.kind { controller } else { nil } }
     var isOrdinaryNode: Bool { if case .ordinaryNode = self.kind { true } else { false } }
-    var isWorker: Bool { if case .worker = self.kind { true } else { false } }
+    package var isWorker: Bool { if case .worker = self.kind { true } else { false } }
+    package var isOnTrial: Bool { if case .onTrial = self.kind { true } else { false } }
+    /// Whether `address` is a worker's, and has no use outside the node network.
+    var hasWorkersAddress: Bool { self.isWorker || self.isOnTrial }
+
+    /// The InternalIP with which a client's machine reaches the workers as an ordinary Node.
+    package var ordinaryAddress: IPAddress? {
+        switch self.kind {
+        case .ordinaryNode: self.address
+        case .onTrial(let address): address
+        case .controller, .worker: nil
+        }
+    }
 
     /// The InternalIPs of the controllers that can stand in for this machine's daemon, the best first.
     package var fallbacks: [IPAddress] {
         switch self.kind {
         case .controller(let controller): controller.fallbacks
         case .ordinaryNode(let fallbacks): fallbacks
-        case .worker: []
+        case .worker, .onTrial: []
         }
     }
 
@@ -100,7 +115,8 @@ package struct NodeAssignment: Sendable, Equatable {
     /// Only a worker's device gets an IPv6 address. flanneld would choose the device of a controller that had one.
     package var ipv6: NodeAssignment? {
         let own: IPAddress? =
-            self.isWorker ? self.address.node?.uniqueLocal.ip : self.ipv6InternalIPs[self.controller?.internalIP ?? self.address]
+            self.hasWorkersAddress
+            ? self.address.node?.uniqueLocal.ip : self.ipv6InternalIPs[self.controller?.internalIP ?? self.address]
         guard self.isDualStack, let own else { return nil }
         var ipv6 = NodeAssignment(
             self.ipv6Kind, address: own, ranges: [IPv6Address.workers], nonWorkers: self.inIPv6(self.nonWorkers))
@@ -118,6 +134,7 @@ package struct NodeAssignment: Sendable, Equatable {
         switch self.kind {
         case .controller: return .controller(Controller(fallbacks: self.inIPv6(self.fallbacks)))
         case .ordinaryNode: return .ordinaryNode(fallbacks: self.inIPv6(self.fallbacks))
+        case .onTrial(let address): return .onTrial(ordinaryAddress: address.flatMap { self.ipv6InternalIPs[$0] })
         case .worker(let portsByNode):
             var ports: [IPAddress: Set<PortRange>] = [:]
             for (node, address) in self.ipv6InternalIPs { ports[address] = portsByNode[node] }

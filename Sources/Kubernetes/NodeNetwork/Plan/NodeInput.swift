@@ -84,13 +84,18 @@ package struct NodeInput: Sendable, Equatable {
     var isController: Bool { self.assignment.controller != nil }
     var isOrdinaryNode: Bool { self.assignment.isOrdinaryNode }
     var isWorker: Bool { self.assignment.isWorker }
+    var isOnTrial: Bool { self.assignment.isOnTrial }
+    /// On trial, and no ordinary Node before that. No rule may then concern a packet that does not pass the device.
+    var isUntouched: Bool { self.isOnTrial && self.assignment.ordinaryAddress == nil }
 
     var podPortNumbers: [Int] { self.podPorts.map(\.number).withoutDuplicates() }
 
     var podRanges: OwnPodRanges { OwnPodRanges(podCIDRs: self.learned.podCIDRs, stated: self.statedPodCIDRs) }
 
     /// A worker's address in each family. Empty on other machines, whose addresses also serve other purposes.
-    var nodeAddresses: [IPAddress] { self.isWorker ? [self.assignment, self.assignment.ipv6].compactMap { $0?.address } : [] }
+    var nodeAddresses: [IPAddress] {
+        self.assignment.hasWorkersAddress ? [self.assignment, self.assignment.ipv6].compactMap { $0?.address } : []
+    }
 
     /// The mark with which nftables sends a worker's packet into the device.
     var deviceMark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }

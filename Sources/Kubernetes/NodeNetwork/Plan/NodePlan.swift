@@ -64,13 +64,14 @@ package struct NodePlan: Sendable {
     /// Flannel and Calico look for the interface that has the InternalIP, and must go on finding an ordinary Node's own. Cilium
     /// instead ignores a device without an address, and would neither masquerade on it nor serve NodePorts.
     var deviceAddress: IPAddress? {
-        guard self.family == .ipv4 else { return self.input.isWorker ? self.assignment.address : nil }
+        guard self.family == .ipv4 else { return self.assignment.hasWorkersAddress ? self.assignment.address : nil }
         return self.input.isOrdinaryNode && !self.facts.hasCilium ? nil : self.assignment.address
     }
 
-    /// The source of a server's own packets. Calico drops tunnelled packets from any other address than a Node's.
+    /// The source of the machine's own packets. Calico drops tunnelled packets from any other address than a Node's.
     var source: IPAddress {
-        self.assignment.controller?.internalIP.flatMap { self.facts.networks.has($0) ? $0 : nil } ?? self.assignment.address
+        let internalIP: IPAddress? = self.assignment.controller?.internalIP ?? self.assignment.ordinaryAddress
+        return internalIP.flatMap { self.facts.networks.has($0) ? $0 : nil } ?? self.assignment.address
     }
 
     /// The addresses by which the other Nodes know this one.

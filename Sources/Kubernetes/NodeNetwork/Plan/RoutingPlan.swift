@@ -29,7 +29,7 @@ struct RoutingPlan: Sendable {
             // Routing daemons and operators look for node_cidr here.
             Route.mainTable: list.ranges(.nodeCIDR),
             plan.tables.allPorts: list.ranges(.nodeCIDR) + list.ranges(.wholeNodes),
-            plan.tables.admittedPorts: list.ways.partial.map { CIDR($0) },
+            plan.tables.admittedPorts: list.ways.partial.map { CIDR($0) } + list.ranges(.trial),
             plan.tables.listedPorts: (list.ranges(.routers) + lanHosts + announced + plan.rangesClosedToPods)
                 .withoutDuplicates(),
             plan.tables.lastResort: plan.needsLastResort ? [plan.family.everything] : [],

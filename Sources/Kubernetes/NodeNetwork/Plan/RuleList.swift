@@ -54,6 +54,7 @@ struct RuleList {
         lookups += self.plan.claimedRanges.map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.allPorts), destination: $0)
         }
+        if self.plan.input.isOnTrial { lookups += self.decided(self.tables.admittedPorts).filter { $0.source != nil } }
         if self.plan.input.isWorker {
             lookups += self.decided(self.tables.allPorts) + self.decided(self.tables.admittedPorts)
             lookups += self.overlays

@@ -16,6 +16,8 @@ struct TunnelList: Sendable {
         /// Nodes whose InternalIP is also the address of one of this machine's gateways, such as 192.168.1.1. The gateway must
         /// stay reachable, so only packets whose source is already the node address enter the device.
         case routers
+        /// What a worker on trial reaches from its node address, and from no other.
+        case trial
         case lanHost(LANHost)
     }
 
@@ -77,7 +79,13 @@ struct TunnelList: Sendable {
 
     init(_ plan: NodePlan) {
         self.ways = NodeWays(plan)
-        var entries: [Entry] = [Entry(reason: .nodeCIDR, ranges: plan.ranges, selection: .everything)]
+        var entries: [Entry] = [
+            Entry(reason: .nodeCIDR, ranges: plan.input.isUntouched ? [] : plan.ranges, selection: .everything)
+        ]
+        if plan.input.isOnTrial {
+            let nodes: [CIDR] = plan.otherNodes.filter { !plan.facts.networks.has($0) }.map { CIDR($0) }
+            entries.append(Entry(reason: .trial, ranges: plan.ranges + nodes, selection: .only([])))
+        }
         if plan.input.isWorker { entries += Self.nodes(of: plan, self.ways) + Self.lanHosts(of: plan) }
         self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }
         self.exemptions = plan.input.isWorker ? Self.exemptions(from: entries, plan) : []

@@ -22,6 +22,7 @@ extension NodeRules {
             where: { $0.role != .outside }, wanted: { [[.inputInterface($0), .accept]] },
             exception: { [[.inputInterface($0), .return]] })
         self.add(.init("accept_inner", [self.device, "lo"].map { [.inputInterface($0), .accept] } + inner))
+        guard !self.input.isUntouched else { return }
         self.addForwardedEntry()
         self.addUnservedClusterIPs()
         self.addLocalEntry()

@@ -24,6 +24,9 @@ extension NodeRules {
             rules += self.fallbackRules(family)
             rules.append([.destination(in: family.nodes), Self.leak])
             rules += self.input.isWorker ? self.workerRules(family) : self.closedOverlayRules(family)
+            if self.input.isOnTrial {
+                rules += AdmittedTraffic.overlays.map { [.source(in: family.nodeAddress)] + $0.match + [Self.leak] }
+            }
             if self.input.isController { rules += self.controllerRules(family) }
         }
         if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
@@ -46,7 +49,7 @@ extension NodeRules {
         self.add(.init("bypassed", counting))
     }
 
-    private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 }
+    private var lacksIPv6: Bool { self.input.assignment.isDualStack && self.families.count == 1 && !self.input.isUntouched }
 
     private func fallbackRules(_ family: Family) -> [Ruleset.Rule] {
         guard let lan = family.fallbackInterface else { return [] }

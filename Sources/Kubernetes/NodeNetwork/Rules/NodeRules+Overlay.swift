@@ -76,7 +76,9 @@ extension NodeRules {
             rules += self.each { [[.inputInterface(self.device), .source(in: $0.nonWorkers), .return]] }
         }
         rules.append([.inputInterface(self.device), ofWorker, .return])
-        rules += self.families[0].plan.overlayTraffic.map { $0.match + [.goto("to_overlay_port")] }
+        if !self.input.isUntouched {
+            rules += self.families[0].plan.overlayTraffic.map { $0.match + [.goto("to_overlay_port")] }
+        }
         self.add(.init("senders", .filter, .input, priority: -20, rules))
 
         // All other Nodes reach a worker through the device.

@@ -23,6 +23,8 @@ struct NodeRules {
 
         var family: AddressFamily { self.plan.family }
 
+        var nodeAddress: Ruleset.NamedSet { .init("node_address", self.family, ranges: [CIDR(self.plan.assignment.address)]) }
+
         /// The listed addresses that keep a route of the machine's own; nil if there are none.
         var ownRoutes: Ruleset.NamedSet? {
             let kept: [CIDR] = self.list.entries.flatMap(\.keptRanges)
@@ -140,7 +142,9 @@ struct NodeRules {
         var late: [Ruleset.Rule] = []
         for family in self.families {
             let match: Ruleset.Rule = [.outputInterface(self.device), .family(family.family)]
-            if self.input.isOrdinaryNode || family.plan.deviceAddress == nil {
+            if let former = family.plan.assignment.ordinaryAddress, self.input.isOnTrial {
+                early.append(match + [.sourceOutside(family.nodeAddress), .sourceNAT(former)])
+            } else if self.input.isOrdinaryNode || family.plan.deviceAddress == nil {
                 early.append(match + [.sourceNAT(family.plan.assignment.address)])
             } else {
                 late += [[.outputInterface(self.device), .source(in: family.own), .return], match + [.masquerade]]

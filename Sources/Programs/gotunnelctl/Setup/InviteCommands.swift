@@ -17,6 +17,7 @@ struct Invite: AsyncParsableCommand {
               gotunnelctl invite 'edge-*' --uses 50 --ttl 24h
               gotunnelctl invite w2 --dial 198.51.100.7
               gotunnelctl invite n1 --node-ip 10.0.0.21
+              gotunnelctl invite laptop --no-node-network
               gotunnelctl invite --controller
             """)
 
@@ -28,6 +29,7 @@ struct Invite: AsyncParsableCommand {
         var ephemeralSeconds: UInt32?
         var dial: String?
         var nodeIp: String?
+        var nodeAddress: Bool?
         var id: String?
         var expires: Timestamp?
         var invitation: String?
@@ -58,6 +60,12 @@ struct Invite: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Invite a Node beside the controllers, which keeps this InternalIP.", valueName: "address"))
     var nodeIp: String?
 
+    @Flag(help: "Keep its machines off the node network, whatever their join asks for.")
+    var noNodeNetwork = false
+
+    @Flag(help: "Give a node address to an ordinary Node, or to a machine that was kept off the node network.")
+    var worker = false
+
     @OptionGroup var connection: Connection
     @OptionGroup var options: ReportOptions
     @OptionGroup var consent: Consent
@@ -66,6 +74,7 @@ struct Invite: AsyncParsableCommand {
         guard name != nil || controller else {
             throw Failure("name the worker (gotunnelctl invite NAME), or pass --controller", exitCode: 64)
         }
+        guard !worker || !noNodeNetwork else { throw Failure("pass either --worker or --no-node-network", exitCode: 64) }
         let lifetime: Duration = try Self.duration(ttl, of: "--ttl")
         var summary = Summary(dryRun: options.dryRun, role: controller ? "controller" : "worker", names: name ?? "*", uses: uses)
         let machines = "\(uses == 1 ? "one" : "up to \(uses)") \(summary.role)\(uses == 1 ? "" : "s")"
@@ -76,6 +85,7 @@ struct Invite: AsyncParsableCommand {
         request.ephemeralSeconds = try ephemeral.map { try Self.duration($0, of: "--ephemeral") / .seconds(1) }
         request.dial = dial
         request.nodeIp = nodeIp
+        if worker || noNodeNetwork { request.nodeAddress = worker }
         if let warning = await doubtAboutReplacing() {
             if consent.canAsk, !options.dryRun { try consent.confirm(despite: warning) } else { Console.warn(warning) }
         }
@@ -83,6 +93,11 @@ struct Invite: AsyncParsableCommand {
         summary.ephemeralSeconds = result.invitation.ephemeralSeconds
         summary.dial = result.invitation.dial
         summary.nodeIp = result.invitation.nodeIp
+        summary.nodeAddress = result.invitation.nodeAddress
+        guard summary.nodeAddress == request.nodeAddress else {
+            throw Failure(
+                "the running server is older than that option; restart it, and revoke \(result.invitation.id)", exitCode: 69)
+        }
         if !options.dryRun {
             summary.id = result.invitation.id
             summary.expires = result.invitation.expires
@@ -118,7 +133,7 @@ struct Invite: AsyncParsableCommand {
 
     /// Returns a warning if the invitation would give a new address to a Node that may need none.
     private func doubtAboutNode(invitedBy result: InviteResult) async -> String? {
-        guard !controller, !replace, nodeIp == nil, dial == nil, let name = name.flatMap({ Names.processName($0) }),
+        guard !controller, !replace, !worker, nodeIp == nil, dial == nil, let name = name.flatMap({ Names.processName($0) }),
             let invitation = try? Invitation(parsing: result.string), invitation.hasNodeNetwork,
             let address = await connection.client.machines(matching: "name=\(name)").first(where: \.isUnjoinedNode)?.nodeAddress
         else { return nil }

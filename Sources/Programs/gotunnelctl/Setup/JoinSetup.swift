@@ -1,6 +1,5 @@
 import Addresses
 import AdminClient
-import AdminModel
 import Enrolment
 import KubernetesSetup
 import MachineSetup
@@ -44,16 +43,16 @@ struct JoinSetup {
                 throw SetupError(
                     .configuration, "\(owner) already makes this machine a Node, and only one client can; remove \(option)")
             }
-            throw SetupError(.usage, "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes")
+            throw SetupError(
+                .usage,
+                "\(option) needs a cluster that was set up with gotunnelctl init --kubernetes, and an invitation without "
+                    + "--no-node-network")
         }
         // Before the first join there are no settings.
         let settings: ClientSettings? = try? existing.clientSettings(in: ConfigSource.configEnvironment)
         let join = KubernetesSteps.Join(
-            kubeconfig: kubeconfig, mayIntercept: settings?.kubernetes?.interceptsApiserver ?? true, deadline: report.deadline
-        ) { [target = report.target(for: existing)] in
-            // Without an answer, a Node keeps the name that it has.
-            (try? await target.callBack(record.name, tag: .random(in: Probe.tags)))?.isNode ?? false
-        }
+            kubeconfig: kubeconfig, mayIntercept: settings?.kubernetes?.interceptsApiserver ?? true, deadline: report.deadline,
+            servers: report.target(for: existing).requests(of: record.name))
         return try await KubernetesSteps.setUp(record, over: existing, by: .join(join))
     }
 
@@ -72,10 +71,7 @@ struct JoinSetup {
         // With --wait a trial can go on for half an hour, during which the operator may want to log in.
         let extra: ExtraSteps = report.deadline > .now ? ExtraSteps(after: rescue) + kubernetes : kubernetes
         let plan: SetupPlan = try joined.plan(as: role, proxy: proxy, websocketCA: websocketCA)
-        let getsNodeAddress: Bool =
-            existing.role == .client && plan.record.nodeNetwork != nil && plan.record.nodeIP == nil
-            && existing.record?.nodeNetwork == nil
-        return SetupChange(plan, with: extra, rescue: rescue, cutsPodsOff: getsNodeAddress && existing.machine.isKubernetesNode)
+        return SetupChange(plan, with: extra, rescue: rescue)
     }
 
     /// Adds the exposures, and says what is left to do.

@@ -11,6 +11,8 @@ struct PathProbe: Sendable {
     let timeout: Duration
     /// How often a socket is checked, and so the precision of a round trip.
     var pollInterval: Duration = .milliseconds(10)
+    /// The address to send from; nil leaves that to the route.
+    var source: IPAddress?
 
     private static let smallSize: Int = 64
     /// Loopback's MTU exceeds what IPv4 allows.
@@ -24,7 +26,7 @@ struct PathProbe: Sendable {
         guard small.result != .untried else { return .untried }
         guard small.result == .answered else { return .failed(small.reason ?? "") }
         if isSmallOnly { return .answered(size: Self.smallSize) }
-        let size: Int = min(max(Self.route(to: address)?.mtu ?? 0, Self.smallSize), Self.largestSize)
+        let size: Int = min(max(Self.route(to: address, from: self.source)?.mtu ?? 0, Self.smallSize), Self.largestSize)
         return await self.echo(address, size: size).result == .answered ? .answered(size: size) : .onlySmall(lostSize: size)
     }
 
@@ -45,7 +47,8 @@ struct PathProbe: Sendable {
     func connect(to target: HostPort, from pod: PodNamespace?) async -> Probe.Outcome {
         var sender = ProbeSender(timeout: self.timeout)
         if let pod { sender.open = { family, type, _ in pod.makeSocket(family, type) } }
-        guard let probe = Probe(.tcp, to: target) else { return Probe.Outcome(.untried, "it is no IP address") }
+        guard var probe = Probe(.tcp, to: target) else { return Probe.Outcome(.untried, "it is no IP address") }
+        probe.source = self.source?.description
         return await sender.send(probe)
     }
 
@@ -65,7 +68,9 @@ struct PathProbe: Sendable {
                     let delay: Duration = sender.timeout * attempt
                     if attempt > 0, await !Task.pause(for: delay) { return nil }
                     sender.timeout = self.timeout - delay
-                    return await sender.send(Probe(.echo, address: "\(address)", size: UInt16(size)))
+                    var probe = Probe(.echo, address: "\(address)", size: UInt16(size))
+                    probe.source = self.source?.description
+                    return await sender.send(probe)
                 }
             }
             var last = Probe.Outcome(.untried)
@@ -78,11 +83,14 @@ struct PathProbe: Sendable {
     }
 
     /// What the kernel would choose for an echo; nil if none can be sent.
-    private static func route(to address: IPAddress, by uplink: Uplink = Uplink()) -> (mtu: Int, source: String?)? {
+    private static func route(
+        to address: IPAddress, from source: IPAddress? = nil, by uplink: Uplink = Uplink()
+    ) -> (mtu: Int, source: String?)? {
         let descriptor: CInt = Self.icmpSocket(isIPv6: address.isIPv6, by: uplink)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
-        guard let target = try? SocketAddress(ipAddress: "\(address)", port: 0),
+        guard source.map({ ProbeSender.bind(descriptor, to: "\($0)") }) ?? true,
+            let target = try? SocketAddress(ipAddress: "\(address)", port: 0),
             target.withSockAddr({ Glibc.connect(descriptor, $0, socklen_t($1)) }) == 0
         else { return nil }
         var mtu: CInt = 0

@@ -32,11 +32,16 @@ struct TLSProbe: Sendable {
         self.timeout = timeout
     }
 
-    func handshake(with target: HostPort) async -> TLSOutcome {
+    /// - Parameter source: is used if the target has its family.
+    func handshake(with target: HostPort, from source: IPAddress? = nil) async -> TLSOutcome {
         switch await Lookup.addresses(of: target, timeout: self.timeout) {
         case .failure(let failure): .unreachable(failure.description)
         case .success(let addresses):
-            await self.run(request: nil) { $0.connect(host: "\(addresses[0].host)", port: target.port) }
+            await self.run(request: nil) { bootstrap in
+                let own: IPAddress? = source?.isIPv6 == addresses[0].address?.isIPv6 ? source : nil
+                let local: SocketAddress? = own.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }
+                return (local.map(bootstrap.bind) ?? bootstrap).connect(host: "\(addresses[0].host)", port: target.port)
+            }
         }
     }
 

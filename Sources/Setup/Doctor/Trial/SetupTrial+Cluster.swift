@@ -48,10 +48,12 @@ extension SetupTrial {
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
             + "admits the port from node_cidr"
-        let result: Result? = await Self.handshake(with: targets, trusting: authorities, remedy: remedy)
+        let network: NodeNetworkStatus = try DaemonStatus.client(status).nodeNetwork()
+        let result: Result? = await Self.handshake(with: targets, through: network, trusting: authorities, remedy: remedy)
         guard case .failed(let reason, _)? = result else { return result ?? .needless("intercept_apiserver is false") }
         let ofCluster: [HostPort] = agent.clusterApiservers(endpointHost: self.record.apiserverHost)
-        return await Self.handshake(with: ofCluster, remedy: remedy) == .passed ? .failed(reason) : .apiserverIsDown(reason)
+        return await Self.handshake(with: ofCluster, through: network, remedy: remedy) == .passed
+            ? .failed(reason) : .apiserverIsDown(reason)
     }
 
     /// Whether an apiserver answers, but with a certificate that the running kubelet would refuse. One address is enough, because
@@ -70,12 +72,15 @@ extension SetupTrial {
     }
 
     /// Nil without a target.
-    private static func handshake(with targets: [HostPort], trusting authorities: [String] = [], remedy: String) async -> Result?
-    {
+    private static func handshake(
+        with targets: [HostPort], through network: NodeNetworkStatus? = nil, trusting authorities: [String] = [], remedy: String
+    ) async -> Result? {
         let probe = TLSProbe(timeout: Self.timeout, trusting: authorities)
         return await targets.concurrentMap { target -> Result in
             let reason: String
-            switch await probe.handshake(with: target) {
+            let isCarried: Bool =
+                network.map { $0.apiservers.contains { $0.addr == "\(target)" } || $0.nodes.contains("\(target.host)") } ?? false
+            switch await probe.handshake(with: target, from: isCarried ? network?.trialSource : nil) {
             case .connected: return .passed
             case .unreachable(let text), .handshakeFailed(let text): reason = text
             case .rejected(let error): reason = "\(error)"

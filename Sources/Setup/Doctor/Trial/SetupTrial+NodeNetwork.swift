@@ -32,9 +32,17 @@ extension SetupTrial {
         }
         // An intercepted connection is accepted on this machine, and never enters the device.
         let intercepted: [HostPort] = network.apiservers.filter { $0.way != .tunnel }.compactMap { HostPort($0.addr) }
-        return await targets.concurrentMap { await self.reach($0, besides: intercepted) }.best
+        return await targets.concurrentMap { await self.reach($0, from: network.trialSource, besides: intercepted) }.best
             ?? (hasWorkersAsTargets
                 ? .needless("no worker is known to be linked") : .skipped("no server has named a controller's Node"))
+    }
+
+    func tryOverlays() async throws -> Result {
+        do {
+            return OverlayDiagnosis(try await self.tryOverlay()).result(for: self.record.name, isWorker: self.isWorker)
+        } catch {
+            return .skipped("no server took the request: \(PrintableText.clean("\(error)", limit: 200))")
+        }
     }
 
     /// A stateful firewall passes the replies to this machine's connections, and still drops those that others open.
@@ -77,8 +85,8 @@ extension SetupTrial {
     }
 
     /// An echo is as large as its request, so one tries both directions.
-    private func reach(_ address: IPAddress, besides intercepted: [HostPort]) async -> Result {
-        let probe = PathProbe(timeout: Self.timeout)
+    private func reach(_ address: IPAddress, from source: IPAddress?, besides intercepted: [HostPort]) async -> Result {
+        let probe = PathProbe(timeout: Self.timeout, source: source)
         async let echo: NodeHealth.Echo = probe.echo(address)
         let targets: [HostPort] = Self.ports.compactMap { HostPort(host: .address(address), port: $0) }.filter {
             !intercepted.contains($0)
@@ -105,6 +113,11 @@ extension SetupTrial {
     }
 
     private var need: DeviceTrial.Need { self.role == .server ? .connection : self.record.nodeIP == nil ? .nothing : .anyAnswer }
+}
+
+extension NodeNetworkStatus {
+    /// The only source whose packets take the new way; nil if all do.
+    var trialSource: IPAddress? { self.isOnTrial ? self.nodeIP?.ipv4 : nil }
 }
 
 /// Judges what has come back from one machine through the device. Pure.

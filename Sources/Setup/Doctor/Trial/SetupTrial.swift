@@ -8,8 +8,8 @@ import Support
 
 /// Tries what a machine that `init`, `join` or `readdress` has set up must be able to do, before the command calls it ready.
 ///
-/// It fails only on what the machine needs. For a worker that is the apiserver, a controller's way to its kubelet, and full-sized
-/// packets. Anything else is a warning.
+/// It fails only on what the machine needs. For a worker that is the apiserver, a controller's way to its kubelet, full-sized
+/// packets, and an overlay's packets to and from the other Nodes. Anything else is a warning.
 package struct SetupTrial: Sendable {
     /// A trial has failed. The machine is set up, and its daemon runs.
     package struct Failure: Error {
@@ -36,6 +36,8 @@ package struct SetupTrial: Sendable {
         /// The apiserver answers at none of the cluster's addresses, so it may be restarting.
         case apiserverIsDown(String)
         case failed(String, Lead? = nil)
+        /// It has failed for a cause that is known, and that does not pass by itself.
+        case stopped(String)
     }
 
     let machine: Machine
@@ -49,6 +51,9 @@ package struct SetupTrial: Sendable {
 
     /// Of the daemon as it is configured by then, for the remedies.
     package var firewallNeeds: @Sendable () -> FirewallNeeds = { FirewallNeeds() }
+
+    /// Asks a server to have an overlay's packets sent between this machine and the other Nodes.
+    package var tryOverlay: @Sendable () async throws -> OverlayTrial = { OverlayTrial() }
 
     /// For each connection and echo.
     static let timeout: Duration = .seconds(3)
@@ -71,7 +76,6 @@ package struct SetupTrial: Sendable {
     package func steps(_ scope: Scope) -> [Step] {
         let device: String = NodeNetworkSettings.interface
         let hasNodeNetwork: Bool = self.record.kubernetes && self.record.nodeNetwork != nil
-        let isWorker: Bool = self.role == .client && self.record.nodeIP == nil
         var steps: [Step] = []
         if self.role == .server { steps.append(self.step("see that the other controllers can dial this one", self.tryPeers)) }
         let pending: [String]? = self.machine.addressesBeforeMove
@@ -83,12 +87,13 @@ package struct SetupTrial: Sendable {
         if self.role == .client { steps.append(self.step("try the links to the controllers", self.tryRedundancy)) }
         guard scope == .everything else { return steps }
         // Once this has passed, the controller knows the new worker, and silence in the next trial is no matter of time.
-        if hasNodeNetwork, isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
+        if hasNodeNetwork, self.isWorker { steps.append(self.step("try a connection from a controller", self.tryCallBack)) }
         if hasNodeNetwork {
             steps.append(self.step("try a connection and a full-sized packet through \(device)", self.tryDevice))
+            steps.append(self.step("try an overlay's packets with the other Nodes", self.tryOverlays))
         }
         if self.record.kubernetes, self.record.nodeIP == nil {
-            steps.append(self.step("try the apiserver", isWorker ? self.tryAgentsApiserver : self.tryOwnApiserver))
+            steps.append(self.step("try the apiserver", self.isWorker ? self.tryAgentsApiserver : self.tryOwnApiserver))
         }
         return steps
     }
@@ -101,6 +106,7 @@ package struct SetupTrial: Sendable {
         return await tracer.verdict(on: lead)
     }
 
+    var isWorker: Bool { self.role == .client && self.record.nodeIP == nil }
     var admin: AdminClient { AdminClient(socket: self.machine.adminSocket(of: self.role)) }
 
     private func step(_ summary: String, _ attempt: @escaping @Sendable () async throws -> Result) -> Step {
@@ -118,7 +124,9 @@ package struct SetupTrial: Sendable {
                     try await Task.sleep(for: .seconds(1))
                     // A load balancer notices its return later.
                     end = max(.now + Self.retryTimeout, end)
-                case .failed where .now < self.deadline: try await Task.sleep(for: .seconds(1))
+                case .failed where .now < self.deadline, .stopped where .now < self.deadline:
+                    try await Task.sleep(for: .seconds(1))
+                case .stopped(let reason): throw Failure(reason: PrintableText.clean(reason, limit: 1_000))
                 case .failed(let reason, let lead):
                     let isLast: Bool = .now > end
                     if let verdict = await self.verdict(on: lead), let culprit = verdict.culprit,

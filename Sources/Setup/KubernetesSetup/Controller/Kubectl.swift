@@ -4,7 +4,7 @@ import Provisioning
 import Settings
 import Support
 
-/// Runs kubectl as the cluster's administrator, against this machine's own apiserver.
+/// Runs kubectl, by default as the cluster's administrator against this machine's own apiserver.
 struct Kubectl: Sendable {
     static let adminKubeconfig = "/etc/kubernetes/admin.conf"
 
@@ -21,6 +21,13 @@ struct Kubectl: Sendable {
                 "--kubeconfig=\(self.kubeconfig)", "--server=\(self.server)", "--tls-server-name=kubernetes",
                 "--request-timeout=30s",
             ]
+    }
+
+    /// With the kubelet's credentials and its way to the apiserver.
+    init(asKubeletOf machine: Machine) {
+        self.server = "the kubelet's apiserver"
+        self.kubeconfig = machine.path(Machine.kubeletKubeconfig)
+        self.prefix = Self.program + ["--kubeconfig=\(self.kubeconfig)", "--request-timeout=10s"]
     }
 
     static var program: [String] {

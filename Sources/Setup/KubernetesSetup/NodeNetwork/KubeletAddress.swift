@@ -73,14 +73,18 @@ struct KubeletAddress: Sendable {
     }
 
     /// Empty unless `setUp` has run.
-    func undo() throws -> [Step] {
-        guard let edit = try self.edit() else { return [] }
+    func undo(node: String) throws -> ExtraSteps {
+        guard let edit = try self.edit() else { return ExtraSteps() }
         let restart = Step.task("restart a kubelet that runs with the node address") {
             guard self.running?.nodeIP?.description == edit.ipv4 else { return .unchanged }
             try await Subprocess.output(of: ["systemctl", "restart", "kubelet"])
             return .done
         }
-        return try self.restoring(edit) + [restart, .remove(self.machine.path(Self.editPath))]
+        let cni = Step.task(CNIPod.summary) {
+            await CNIPod(on: self.machine, node: node)?.restart { "\($0)" != edit.ipv4 } ?? .unchanged
+        }
+        // The note goes last, so that a repeated command still restarts the CNI.
+        return ExtraSteps(before: try self.restoring(edit) + [restart], after: [cni, .remove(self.machine.path(Self.editPath))])
     }
 
     private func set(_ address: NodeIP, in file: String) async throws -> Outcome {

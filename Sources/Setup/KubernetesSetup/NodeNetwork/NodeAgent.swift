@@ -37,11 +37,14 @@ package struct NodeAgent: Sendable {
         return [configured] + (self.agent?.isNode ?? false ? known : [])
     }
 
+    static var isRunning: Bool {
+        // What cannot be read is no evidence.
+        ((try? BoundSocket.all(.tcp)) ?? []).contains { $0.transport == .tcp && $0.port == Node.defaultKubeletPort }
+    }
+
     /// The PEM text of each CA by which a kubelet of this machine may verify its apiserver. Empty unless a kubelet runs.
     package var authoritiesInUse: [String] {
-        // What cannot be read is no evidence.
-        let sockets: [BoundSocket] = (try? BoundSocket.all(.tcp)) ?? []
-        guard sockets.contains(where: { $0.transport == .tcp && $0.port == Node.defaultKubeletPort }) else { return [] }
+        guard Self.isRunning else { return [] }
         let agents: [Agent] = Distribution.allCases.compactMap { Agent($0, on: self.machine) }
         return (["/etc/kubernetes/pki/ca.crt"] + agents.map(\.authorityFile)).compactMap { try? self.machine.text(at: $0) }
     }
@@ -68,7 +71,7 @@ package struct NodeAgent: Sendable {
     private var configuredServer: String? {
         // `join` has reported a file of the agent that cannot be read, and the kubelet reports its own.
         if let agent { return (try? agent.configuration())?.server?.value }
-        let kubeconfig: String? = try? self.machine.text(at: "/etc/kubernetes/kubelet.conf")
+        let kubeconfig: String? = try? self.machine.text(at: Machine.kubeletKubeconfig)
         return kubeconfig?.firstMatch(of: /server: *"?(https:[^\s"]+)/).map { String($0.1) }
     }
 }

@@ -45,20 +45,20 @@ package struct NodeNetworkSteps: Sendable {
     private let nodeIP: IPAddress?
     private let name: String
     private let deadline: ContinuousClock.Instant
-    private let hasNode: @Sendable () async -> Bool
+    private let servers: WorkerRequests?
 
     private var machine: Machine { self.existing.machine }
 
     /// - Parameters:
     ///   - record: the one that is being set up; by default the existing one.
     ///   - deadline: the wait for the node address goes on at least until then.
-    ///   - hasNode: asks whether the cluster has a Node of this worker's name.
+    ///   - servers: only `join` has them.
     package init(
         _ existing: Installation, record: SetupRecord? = nil, deadline: ContinuousClock.Instant = .now,
-        hasNode: @escaping @Sendable () async -> Bool = { false }
+        servers: WorkerRequests? = nil
     ) {
         self.deadline = deadline
-        self.hasNode = hasNode
+        self.servers = servers
         self.nodeIP = (record ?? existing.record)?.nodeIP.flatMap { IPAddress($0) }
         self.name = (record ?? existing.record)?.name ?? existing.machine.hostName
         self.existing = existing
@@ -84,10 +84,11 @@ package struct NodeNetworkSteps: Sendable {
             _ = try await self.address()
             return .verified
         }
-        return ExtraSteps(
+        let steps = ExtraSteps(
             before: Self.privileges.grant(to: self.existing.role, on: self.machine),
             after: [wait], last: try self.addressSteps(),
             warnings: self.kubelet?.warnings ?? [])
+        return self.nodeIP == nil ? steps : try steps + self.givingUpAddress()
     }
 
     /// A control plane Node cannot take a node address, so the guard would drop its overlay.
@@ -119,7 +120,8 @@ package struct NodeNetworkSteps: Sendable {
         guard let kubelet else { return [] }
         var steps: [Step] = try kubelet.setUp(address: self.address)
         if self.mayUseOtherAgent { steps.append(.task("give an agent of k3s or RKE2 its settings", self.writeAgentSettings)) }
-        return steps
+        guard let servers else { return steps }
+        return steps + EndOfTrial(machine: self.machine, node: self.name, servers: servers, address: self.address).steps
     }
 
     private var mayUseOtherAgent: Bool {
@@ -133,8 +135,8 @@ package struct NodeNetworkSteps: Sendable {
         let address: NodeIP = try await self.address()
         // Before the first join, a Node of the worker's name is not this agent's.
         let hasJoined: Bool = self.existing.record?.name == status.name
-        let outcome: Outcome = try await agent.setUp(address: address, worker: status.name) { [hasNode] in
-            hasJoined ? await hasNode() : false
+        let outcome: Outcome = try await agent.setUp(address: address, worker: status.name) { [servers] in
+            hasJoined ? await servers?.hasNode() ?? false : false
         }
         let hasNewHook: Bool = try await agent.keepForReinstallation(address: address)
         return hasNewHook && outcome == .unchanged ? .done : outcome
@@ -153,19 +155,22 @@ package struct NodeNetworkSteps: Sendable {
         return self.kubelet?.file == nil ? .installed(on: self.machine) : nil
     }
 
-    /// The kubelet gives up the address first.
     package func leave() throws -> ExtraSteps {
-        var undoing: [Step] = try self.kubelet?.undo() ?? []
+        let revoking: [Step] = try Self.privileges.revoke(from: self.existing.role, on: self.machine)
+        return try ExtraSteps(after: self.kernelCleanup(keepsAddress: false) + revoking) + self.givingUpAddress()
+    }
+
+    /// Empty unless the machine is a worker. Its kubelet goes back before the daemon does, and its CNI afterwards.
+    private func givingUpAddress() throws -> ExtraSteps {
+        guard self.existing.role == .client else { return ExtraSteps() }
+        var steps: ExtraSteps = try KubeletAddress(machine: self.machine).undo(node: self.name)
         // The file is another client's, unless this one makes the machine a Node.
-        if self.kubelet != nil, self.existing.record?.nodeNetwork != nil {
+        if let record = self.existing.record, record.nodeNetwork != nil, record.nodeIP == nil {
             for distribution in Distribution.allCases {
-                undoing += try Agent(distribution, on: self.machine)?.undo() ?? []
+                steps.before += try Agent(distribution, on: self.machine)?.undo() ?? []
             }
         }
-        return ExtraSteps(
-            before: undoing,
-            after: self.kernelCleanup(keepsAddress: false)
-                + (try Self.privileges.revoke(from: self.existing.role, on: self.machine)))
+        return steps
     }
 
     /// The device and its rules outlast the daemon, and its state directory too.
@@ -199,7 +204,10 @@ package struct NodeNetworkSteps: Sendable {
         let overview: NodeNetworkOverview? = self.existing.role == .server ? try? await self.admin.nodeNetworkOverview() : nil
         let warnings: [String] = network.setupWarnings(others: overview?.addresses ?? [], awaitsControllers: awaitsControllers)
         var report = Report(address: address.ipv4, paragraphs: [], warnings: warnings.map { PrintableText.clean($0, limit: 400) })
-        if self.nodeIP != nil { report.paragraphs = ["It reaches the workers from \(address). Its kubelet was not changed."] }
+        if self.nodeIP != nil {
+            let wasWorker: Bool = self.existing.record.map { $0.nodeIP == nil } ?? false
+            report.paragraphs = ["It reaches the workers from \(address)." + (wasWorker ? "" : " Its kubelet was not changed.")]
+        }
         guard let kubelet else { return report }
         let status: ClientStatus? = try? await self.clientStatus()
         let distribution: Distribution? = self.distribution(status)
@@ -218,7 +226,7 @@ package struct NodeNetworkSteps: Sendable {
             report.paragraphs = [Distribution.agentCommands(name: name, address: address, apiserver: network.apiserver)]
         } else if self.machine.isKubernetesNode, let earlierKubelet = self.existing.kubelet, !earlierKubelet.uses(address) {
             report.paragraphs = [
-                "Its Node's InternalIP is now \(address). Restart the CNI's pod and the others on the host network:\n\n"
+                "Its Node's InternalIP is now \(address). Pods on the host network keep the old one until they restart:\n\n"
                     + "  kubectl delete pods -A --field-selector spec.nodeName=\(name),spec.hostNetwork=true"
             ]
         } else {

@@ -14,7 +14,8 @@ extension JoinRequest {
     package func assumedRecord(_ invitation: Invitation, mode: KubernetesMode) -> SetupRecord {
         var assumed: SetupRecord = record(
             addresses: invitation.addresses.map(\.text), kubernetes: invitation.isKubernetes, listen: listen)
-        assumed.nodeIP = invitation.place.nodeIP?.description ?? renewed?.nodeIP
+        // An invitation for one name repeats an ordinary Node's address, unless it makes that Node a worker.
+        assumed.nodeIP = invitation.place.nodeIP?.description ?? (invitation.terms.names.isExact ? nil : renewed?.nodeIP)
         assumed.mode = mode
         assumed.directListen = existing.directListen(for: assumed)
         return assumed
@@ -31,7 +32,7 @@ extension JoinRequest {
             console.report(summary, .planned)
             return Joined(existing, assumed, secret: existing.role == .client ? token : existing.secret ?? "")
         }
-        let (answer, proxy) = try await ask(sender(), deadline: deadline, console: console)
+        let (answer, proxy) = try await ask(sender(), for: assumed, deadline: deadline, console: console)
         let place: WorkerPlace =
             try answer.place.map { try WorkerPlace(parsingDial: $0.dial, nodeIP: $0.nodeIP) } ?? invitation.place
         var joined = Joined(
@@ -81,14 +82,16 @@ extension JoinRequest {
 
     /// Stores the token first, and removes it again only if no server can have it.
     private func ask(
-        _ sender: Sender, deadline: ContinuousClock.Instant, console: any SetupConsole
+        _ sender: Sender, for assumed: SetupRecord, deadline: ContinuousClock.Instant, console: any SetupConsole
     ) async throws -> (answer: JoinAnswer, proxy: ProxyURL?) {
         let credential: Token = try Token(token)
         var executor = Executor(machine: existing.machine, isDryRun: false, console: nil)
         try await executor.run(steps)
         console.begin(summary)
         do {
-            let reply = try await Self.retrying(until: deadline) { try await sender(credential, applicant(waits: $0)) }
+            let reply = try await Self.retrying(until: deadline) {
+                try await sender(credential, applicant(for: assumed, waits: $0))
+            }
             guard (reply.answer.controller == nil) == (existing.role == .client) else {
                 throw EnrolmentError(.invalid, "the invitation was altered: its role differs from the one that the servers have")
             }
@@ -100,8 +103,9 @@ extension JoinRequest {
         }
     }
 
-    private func applicant(waits: Bool) -> Applicant {
+    private func applicant(for assumed: SetupRecord, waits: Bool) -> Applicant {
         var applicant = Applicant(nodeIP: renewed?.nodeIP.flatMap { IPAddress($0) }, waits: waits)
+        applicant.wantsNodeNetwork = existing.role == .client && assumed.kubernetes && assumed.nodeNetwork != nil
         let isOnlyANode: Bool = existing.role == .client && existing.nodeOwner == nil && !existing.hasController
         if isOnlyANode { applicant.addresses = IPAddress.ofThisMachine.filter(\.isRoutable) }
         return applicant

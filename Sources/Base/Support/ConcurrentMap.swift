@@ -1,6 +1,6 @@
 extension Array where Element: Sendable {
     /// `map` with at most `width` calls at a time. The results are in the order of the elements.
-    func concurrentMap<Output: Sendable>(
+    package func concurrentMap<Output: Sendable>(
         width: Int = 16, _ transform: @escaping @Sendable (Element) async -> Output
     ) async -> [Output] {
         await withTaskGroup(of: (Int, Output).self) { tasks in
