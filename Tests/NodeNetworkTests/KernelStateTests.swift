@@ -16,6 +16,8 @@ import TunnelWire
         /// It also has a proxy and a route of its own in a listed range, and a Node announces another address.
         case dualStackWorker = "dual-stack-worker-with-cilium"
         case ordinaryNode = "ordinary-node"
+        case nodeOnTrial = "node-on-trial"
+        case ordinaryNodeOnTrial = "ordinary-node-on-trial"
         case controller
 
         var machine: Machine {
@@ -39,6 +41,11 @@ import TunnelWire
                 machine.route("10.5.1.0/24", via: "192.168.1.2")
                 machine.dial("203.0.113.11:443", proxy: "10.5.2.8:8080")
             case .ordinaryNode: machine = .ordinaryNode
+            case .nodeOnTrial: machine.assignment.kind = .onTrial(ordinaryAddress: nil)
+            case .ordinaryNodeOnTrial:
+                machine = .ordinaryNode
+                machine.assignment.address = ip("198.19.0.1")
+                machine.assignment.kind = .onTrial(ordinaryAddress: ip("10.0.0.21"))
             case .controller:
                 machine = .controller()
                 machine.assignment.lanHosts = [lanHost("10.0.0.50", 2_049)]

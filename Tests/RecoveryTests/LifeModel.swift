@@ -6,6 +6,7 @@ struct LifeModel: Equatable {
         var dial: String?
         var nodeIP: String?
         var ephemeral: UInt32?
+        var isOffNodeNetwork = false
     }
 
     struct Invitation: Equatable {
@@ -18,6 +19,8 @@ struct LifeModel: Equatable {
         var dial: String?
         var nodeIP: String?
         var ephemeral: UInt32?
+        /// True for `--worker`, and false for `--no-node-network`.
+        var nodeAddress: Bool?
         /// What the worker had at the time. It counts only if the worker is no longer enrolled when it joins.
         var earlierDial: String?
         var earlierNodeIP: String?
@@ -33,6 +36,8 @@ struct LifeModel: Equatable {
     var addresses: [String: String] = [:]
     /// Of revoked workers.
     var released: [String: String] = [:]
+    /// The InternalIPs that workers had as ordinary Nodes, to which they can go back.
+    var ownAddresses: [String: String] = [:]
     var invitations: [Int: Invitation] = [:]
     var voters: Set<String> = ["c1"]
     var formerControllers: Set<String> = []
@@ -50,7 +55,7 @@ struct LifeModel: Equatable {
     private func isFree(dial: String?, nodeIP: String?, for name: String) -> Bool {
         let others = self.workers.filter { $0.key != name }.values
         return !others.contains { dial != nil && $0.dial == dial || nodeIP != nil && $0.nodeIP == nodeIP }
-            && (nodeIP == nil || self.addresses[name] == nil)
+            && (nodeIP == nil || self.addresses[name] == nil || self.ownAddresses[name] == nodeIP)
     }
 
     mutating func invite(_ id: Int, _ stated: Invitation, now: Int64) -> Bool {
@@ -59,6 +64,7 @@ struct LifeModel: Equatable {
         guard !isTaken || stated.replaces, self.isFree(dial: stated.dial, nodeIP: stated.nodeIP, for: name) else { return false }
         if !stated.isForControllers, name != "*" {
             (invitation.earlierDial, invitation.earlierNodeIP) = (self.workers[name]?.dial, self.workers[name]?.nodeIP)
+            if stated.nodeAddress != nil { invitation.earlierNodeIP = nil }
             self.supersede(name, dial: stated.dial, nodeIP: stated.nodeIP, now: now)
         }
         invitation.issued = now
@@ -88,7 +94,15 @@ struct LifeModel: Equatable {
             var worker = self.workers[name] ?? Worker(tokens: [], dial: invitation.earlierDial, nodeIP: invitation.earlierNodeIP)
             worker.tokens = worker.tokens.filter { $0 == kept } + [token]
             (worker.dial, worker.nodeIP) = (invitation.dial ?? worker.dial, invitation.nodeIP ?? worker.nodeIP)
+            if invitation.nodeIP != nil { worker.isOffNodeNetwork = false }
+            if let nodeAddress = invitation.nodeAddress { (worker.nodeIP, worker.isOffNodeNetwork) = (nil, !nodeAddress) }
             guard self.isFree(dial: worker.dial, nodeIP: worker.nodeIP, for: name) else { return false }
+            if worker.nodeIP != nil {
+                self.ownAddresses[name] = nil
+                if let old = self.workers[name], old.nodeIP == nil { (self.addresses[name], self.released[name]) = (nil, nil) }
+            } else if let address = self.workers[name]?.nodeIP {
+                self.ownAddresses[name] = address
+            }
             if invitation.ephemeral != nil, invitation.issued >= self.ephemeralSince[name] ?? 0 {
                 (worker.ephemeral, self.ephemeralSince[name]) = (invitation.ephemeral, invitation.issued)
             }

@@ -78,6 +78,7 @@ struct LifeWorld {
         if !forControllers, names != "*" {
             (stated.dial, stated.nodeIP) = (self.pick([nil, nil, nil] + Self.dials), self.pick([nil, nil, nil] + Self.nodeIPs))
         }
+        if !forControllers, stated.nodeIP == nil { stated.nodeAddress = self.pick([nil, nil, nil, true, false]) }
         let id = self.next("invite \(stated)")
         let terms = InvitationTerms(
             role: forControllers ? .controller : .worker, names: try NamePattern(names),
@@ -86,6 +87,7 @@ struct LifeWorld {
         (record.ephemeralSeconds, record.place) = (
             stated.ephemeral, try WorkerPlace(parsingDial: stated.dial, nodeIP: stated.nodeIP)
         )
+        record.nodeAddress = stated.nodeAddress.map { $0 ? .granted : .denied }
         let isAccepted = try self.commit { try $0.invite(record) } != nil
         let isExpected = self.model.invite(id, stated, now: self.now)
         try self.expect("accepted", isAccepted, isExpected)
@@ -299,10 +301,14 @@ struct LifeWorld {
             workers[name] = records.worker(name).map {
                 LifeModel.Worker(
                     tokens: [$0.key, $0.nextKey].compactMap { $0.map(number) }, dial: $0.place.dial?.description,
-                    nodeIP: $0.place.nodeIP?.description, ephemeral: $0.ephemeralSeconds)
+                    nodeIP: $0.place.nodeIP?.description, ephemeral: $0.ephemeralSeconds, isOffNodeNetwork: $0.isOffNodeNetwork)
             }
         }
         try self.expect("workers", workers, self.model.workers)
+        for name in Self.names {
+            try self.expect(
+                "the way back of \(name)", records.move(of: name)?.ownAddress?.description, self.model.ownAddresses[name])
+        }
         let (all, text) = (
             records.nodeAddresses,
             { (entry: (key: AddressHolder, value: NodeAddressRecord)) in

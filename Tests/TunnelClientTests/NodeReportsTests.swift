@@ -10,6 +10,19 @@ import TunnelWire
     private let current = NodeAssignment(
         .worker(portsByNode: [:]), address: Self.first.ip, ranges: [], nonWorkers: [Self.node.ip])
 
+    @Test func aTrialEndsWithTheFirstServerThatSaysSoAndNeverReturns() throws {
+        var onTrial = NodeNetworkInfo(address: Self.first)
+        (onTrial.isOnTrial, onTrial.keepsWayToApiserver) = (true, true)
+        let tried = try #require(NodeReports.merge([onTrial], into: nil))
+        #expect(tried.isOnTrial)
+        #expect(NodeReports.interceptedSources([onTrial], under: nil) == [])
+        #expect(NodeReports.interceptedSources([onTrial], under: tried) == [Self.first.ip])
+        let moved = try #require(NodeReports.merge([onTrial, NodeNetworkInfo(address: Self.first)], into: tried))
+        #expect(moved.isWorker)
+        #expect(NodeReports.merge([onTrial], into: moved)?.isWorker == true)
+        #expect(NodeReports.interceptedSources([onTrial], under: moved) == nil)
+    }
+
     @Test func theAddressChangesOnlyWhenNoServerConfirmsIt() {
         let (old, new) = (NodeNetworkInfo(address: Self.first), NodeNetworkInfo(address: Self.second))
         #expect(NodeReports.merge([new, old], into: self.current)?.address.node == Self.first)

@@ -44,6 +44,27 @@ import TunnelWire
         try self.route("198.19.0.1", destination, from: .worker(0xC613_0001))
     }
 
+    @Test mutating func aNodeOnTrialIsReachedAtBothAddresses() throws {
+        let own = try Self.address("10.0.0.7")
+        self.input.nodes = [try Self.node("w2", "10.0.0.7")]
+        self.input.tunnelled = ["w2"]
+        #expect(try self.fromWorker(to: "10.0.0.7") != .device)
+        self.input.moves["w2"] = NodeMove(.onTrial, node: "w2", ownAddress: own)
+        #expect(try self.fromWorker(to: "10.0.0.7") == .device)
+        #expect(try self.fromWorker(to: "198.19.0.2") == .worker("w2", mayRelay: true))
+        #expect(try self.route("10.0.0.7", "198.19.0.1", from: .worker(0xC613_0002)) == .drop(.forbidden))
+
+        self.input.moves["w2"] = NodeMove(.onTrialAsOrdinaryNode, node: "w2", ownAddress: own)
+        #expect(try self.route("10.0.0.7", "198.19.0.1", from: .worker(0xC613_0002)) == .worker("w1", mayRelay: true))
+        #expect(try self.route("10.0.0.7", "198.19.0.2", from: .worker(0xC613_0001)) == .drop(.forbidden))
+    }
+
+    @Test mutating func anIsolatedNodeGetsNoWorkersPacket() throws {
+        #expect(try self.fromWorker(to: "10.0.0.4") == .device)
+        self.input.isolatedNodes = [try NamePattern("n*")]
+        #expect(try self.fromWorker(to: "10.0.0.4") == .drop(.noRoute))
+    }
+
     @Test mutating func aControllerIsRememberedOnlyWhileItsServerIsAbsent() throws {
         let stopped = try Self.address("10.1.0.4")
         self.input.nodes = [try Self.node("c5", "10.2.0.5", isControlPlane: true)]

@@ -17,8 +17,8 @@ package enum MachineFindings {
     static func findings(in network: NodeNetworkStatus) -> [DaemonReport.Finding] {
         guard network.state != .refused else { return [.init(NodeNetworkStatus.subject, network.reason ?? "")] }
         // What is not carried waits for another machine, which reports that itself. And a stranger who knocks must not be able to
-        // mark a machine as unhealthy.
-        let causedByOthers: [NodeNetworkProblem.Kind] = [.notCarried, .refusedNeighbours, .refusedStrangers]
+        // mark a machine as unhealthy. The servers know of a trial themselves, and sooner.
+        let causedByOthers: [NodeNetworkProblem.Kind] = [.notCarried, .refusedNeighbours, .refusedStrangers, .onTrial]
         return network.problems.filter { !causedByOthers.contains($0.kind) }.map { .init($0.subject, $0.message) }
     }
 }

@@ -118,10 +118,20 @@ final class SecretRotation: Sendable {
     // MARK: Rotating
 
     /// Rotates after a removal, unless that would lock out a server that the operator may still want.
-    func rotateAfterRemoval() async throws -> ActionResult {
-        let plan = RotationPlan(on: self.voter.name, await self.cluster.view(), self.store.records, force: false)
+    /// - Returns: the servers without a vote that are down, and so are locked out too.
+    func rotateAfterRemoval() async throws -> [ServerName] {
+        let view: ClusterView = await self.cluster.view()
+        let plan = RotationPlan(on: self.voter.name, view, self.store.records, force: false)
+        let others: [ServerName] = plan.lockedOut.filter { name in
+            if case .removed? = self.store.records.formerController(name)?.fate { false } else { true }
+        }
+        if let name = others.first(where: view.linked.contains) {
+            throw AdminError(
+                409, "\(name) is no voter, and would be locked out: run gotunnelctl cluster add \(name), or remove it")
+        }
         if let name = plan.keyless.first { throw AdminError(409, "\(name) is down, and has no key to fetch a new secret with") }
-        return try await self.rotate(force: false)
+        _ = try await self.rotate(force: false)
+        return others
     }
 
     /// On the leader, makes up for a rotation that was not possible at a removal. Runs until it is cancelled.

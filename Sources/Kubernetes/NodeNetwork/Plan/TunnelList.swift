@@ -84,7 +84,8 @@ struct TunnelList: Sendable {
         ]
         if plan.input.isOnTrial {
             let nodes: [CIDR] = plan.otherNodes.filter { !plan.facts.networks.has($0) }.map { CIDR($0) }
-            entries.append(Entry(reason: .trial, ranges: plan.ranges + nodes, selection: .only([])))
+            entries.append(
+                Entry(reason: .trial, ranges: (plan.input.isUntouched ? plan.ranges : []) + nodes, selection: .only([])))
         }
         if plan.input.isWorker { entries += Self.nodes(of: plan, self.ways) + Self.lanHosts(of: plan) }
         self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }

@@ -62,6 +62,14 @@ final class InvitedJoin: Admission {
         return try setup.change(to: joined, with: steps)
     }
 
+    /// An ordinary Node also dials the controllers' InternalIPs, which may be on a VPN that it is about to give up. So it becomes a
+    /// worker only by an address that it keeps.
+    private var furtherAddresses: [PeerAddress] {
+        guard let record = existing.record else { return [] }
+        guard record.nodeIP != nil, expectedRecord.nodeIP == nil else { return existing.knownAddresses }
+        return (record.statedAddresses ?? []).compactMap { HostPort.server($0)?.peerAddress }
+    }
+
     private func sender() throws -> JoinRequest.Sender {
         let settings = existing.role == .client ? proxy ?? existing.proxy : .direct
         if settings == .environment {
@@ -69,7 +77,7 @@ final class InvitedJoin: Admission {
         }
         let client: EnrolmentClient = try existing.enrolmentClient(proxy: settings, listen: request.listen)
         let outbound: EnrolmentClient? = request.listen == nil ? nil : try existing.enrolmentClient(proxy: settings, listen: nil)
-        let further: [PeerAddress] = existing.record == nil ? [] : existing.knownAddresses
+        let further: [PeerAddress] = furtherAddresses
         let current: Token? = existing.role == .client ? existing.secret.flatMap { try? Token($0) } : nil
         return { [invitation, request, proxy] token, applicant in
             func send(by client: EnrolmentClient) async throws -> (JoinAnswer, ProxyURL?) {

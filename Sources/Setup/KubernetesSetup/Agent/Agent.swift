@@ -139,7 +139,10 @@ struct Agent: Sendable {
             return .done
         }
         let unhooking: [Step] = self.hook.removal + (self.hook.removal.isEmpty || !self.machine.usesSystemd ? [] : [reload])
-        return unhooking + (removals.isEmpty ? [] : removals + [.remove(self.machine.path(self.earlierFile)), restart])
+        guard !removals.isEmpty || self.machine.hasFile(self.earlierFile) else { return unhooking }
+        // While that file is there, a repeated command restarts the agent.
+        let marker: String = self.machine.path(self.earlierFile)
+        return unhooking + [.file(marker, contents: "", mode: 0o644, ifDifferent: .keep)] + removals + [restart, .remove(marker)]
     }
 
     /// Only an agent that worked gets its file back. For any other, the earlier settings are no better.

@@ -84,11 +84,12 @@ package struct NodeNetworkSteps: Sendable {
             _ = try await self.address()
             return .verified
         }
-        let steps = ExtraSteps(
+        // A kubelet that restarted earlier would have its connection intercepted once more, and wait 45 s on it afterwards.
+        let back: ExtraSteps = self.nodeIP == nil ? ExtraSteps() : try self.givingUpAddress()
+        return ExtraSteps(
             before: Self.privileges.grant(to: self.existing.role, on: self.machine),
-            after: [wait], last: try self.addressSteps(),
+            after: [wait] + back.before + back.after, last: try self.addressSteps(),
             warnings: self.kubelet?.warnings ?? [])
-        return self.nodeIP == nil ? steps : try steps + self.givingUpAddress()
     }
 
     /// A control plane Node cannot take a node address, so the guard would drop its overlay.
@@ -160,12 +161,12 @@ package struct NodeNetworkSteps: Sendable {
         return try ExtraSteps(after: self.kernelCleanup(keepsAddress: false) + revoking) + self.givingUpAddress()
     }
 
-    /// Empty unless the machine is a worker. Its kubelet goes back before the daemon does, and its CNI afterwards.
+    /// Empty unless the machine is or was a worker. The CNI goes back only once the daemon has.
     private func givingUpAddress() throws -> ExtraSteps {
         guard self.existing.role == .client else { return ExtraSteps() }
         var steps: ExtraSteps = try KubeletAddress(machine: self.machine).undo(node: self.name)
         // The file is another client's, unless this one makes the machine a Node.
-        if let record = self.existing.record, record.nodeNetwork != nil, record.nodeIP == nil {
+        if self.existing.record?.nodeNetwork != nil {
             for distribution in Distribution.allCases {
                 steps.before += try Agent(distribution, on: self.machine)?.undo() ?? []
             }

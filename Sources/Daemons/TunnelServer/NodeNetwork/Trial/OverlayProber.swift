@@ -110,9 +110,8 @@ struct OverlayProber: Sendable {
             let others: [OverlayPair.End] = ends.filter { $0.role != .worker }
             guard !workers.isEmpty, !others.isEmpty else { return [] }
             return (0..<max(workers.count, others.count)).map { index in
-                let (worker, other): (OverlayPair.End, OverlayPair.End) = (
-                    workers[index % workers.count], others[index % others.count]
-                )
+                let worker: OverlayPair.End = workers[index % workers.count]
+                let other: OverlayPair.End = others[index % others.count]
                 return index < others.count ? OverlayPair(worker, other) : OverlayPair(other, worker)
             }
         }
