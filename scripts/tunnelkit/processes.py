@@ -46,6 +46,10 @@ class Children:
             self._may_end.add(name)
         return process
 
+    def may_end(self, name: str) -> None:
+        """For one that is running already."""
+        self._may_end.add(name)
+
     def process(self, name: str) -> subprocess.Popen:
         """The running child `name`."""
         return self._running[name]

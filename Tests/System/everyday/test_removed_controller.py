@@ -40,3 +40,29 @@ def test_a_recovery_from_etcd_does_not_bring_a_retired_secret_back(directory, pr
         shutil.copy(directory / "secret", controller.root / "etc/gotunnel/secrets/cluster-secret")
         site.run(controller, "reload")
     wait_for("only c2 links", lambda: [peer["name"] for peer in c1.ctl("peers") if peer["state"] == "alive"] == ["c2"])
+
+
+def test_remove_replaces_the_secret_and_a_controller_that_was_down_learns_of_its_removal(directory, programs, children):
+    site = LoopbackCluster(directory, programs, children)
+    c1, c2, c3 = (site.controller(name) for name in ("c1", "c2", "c3"))
+    invitation = c1.invite("--controller")
+    children.kill("c3")
+    assert "the cluster secret is replaced" in wait_for("c3 is removed", lambda: site.run(c1, "remove", "c3", "--yes"))
+    assert (c1.state / "cluster-secrets.json").exists() and (c2.state / "cluster-secrets.json").exists()
+    assert site.machine("c4", "server").attempt("join", invitation, "--advertise", LOOPBACK, "--name", "c4").returncode == 77
+
+    c3.start()
+    wait_for("c3 knows", lambda: c3.status().get("removed"))
+    assert not (c3.state / "cluster-secrets.json").exists()
+    assert [peer["name"] for peer in c1.ctl("peers")] == ["c2"]
+
+
+def test_the_leader_replaces_the_secret_once_that_locks_no_learner_out(directory, programs, children):
+    site = LoopbackCluster(directory, programs, children)
+    c1, _, _ = (site.controller(name) for name in ("c1", "c2", "c3"))
+    site.run(c1, "cluster", "remove", "c2")
+    assert "still knows the cluster secret" in wait_for("c3 is removed", lambda: site.run(c1, "remove", "c3", "--yes"))
+    wait_for("doctor warns", lambda: "c3 still knows" in " ".join(site.doctor(c1)))
+    site.run(c1, "cluster", "add", "c2")
+    wait_for("it is rotated", (c1.state / "cluster-secrets.json").exists, 60)
+    wait_for("doctor is content", lambda: "still knows" not in " ".join(site.doctor(c1)))

@@ -34,7 +34,11 @@ def start(member, peers):
         "nolearning",
         f"ip address add {member.address}/32 dev {DEVICE}")
     for peer in peers:
-        run(member.name,
-            f"ip neighbour add {peer.address} lladdr {peer.mac} dev {DEVICE}",
-            f"bridge fdb add {peer.mac} dev {DEVICE} dst {peer.announced} self permanent",
-            f"ip route add {peer.address}/24 via {peer.address} dev {DEVICE} onlink")
+        add_peer(member, peer)
+
+
+def add_peer(member, peer):
+    run(member.name,
+        f"ip neighbour replace {peer.address} lladdr {peer.mac} dev {DEVICE}",
+        f"bridge fdb replace {peer.mac} dev {DEVICE} dst {peer.announced} self permanent",
+        f"ip route replace {peer.address}/24 via {peer.address} dev {DEVICE} onlink")

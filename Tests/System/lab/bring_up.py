@@ -3,20 +3,23 @@
 import hashlib
 
 from labkit import dual_stack, manual, probes, tunnel
-from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run
+from labkit.lab import DIRECTORY, WORKERS, get, kubelab, main_pid, run, shell
 from labkit.overlay import Overlay
 
-from . import node_network, pod_network, without_kubeadm
-from .labs import K3S, K3S_INSTALLER, K3S_WALK_THROUGH, KUBECONFIG, RECIPES
+from . import node_network, pod_network, vpn, without_kubeadm
+from .labs import FROM_A_VPN, K3S, K3S_INSTALLER, K3S_WALK_THROUGH, KUBECONFIG, RECIPES
 
 
 def bring_up(lab):
     lab.boot()
-    # In these two labs, the pages under test do the rest.
+    # In these three labs, the pages under test do the rest.
     if lab == K3S_WALK_THROUGH:
         return
     if lab == RECIPES:
         manual.run_kubeadm(lab)
+        return
+    if lab == FROM_A_VPN:
+        vpn.create_cluster(lab)
         return
     if lab in (K3S, K3S_INSTALLER):
         _set_up_k3s(lab)
@@ -45,6 +48,7 @@ def _set_up_node_network(lab):
         without_kubeadm.set_up()
     else:
         manual.set_up_controllers(lab)
+        _connect_ordinary_node(lab)
         _add_first_worker()
         _add_second_worker(lab)
     if lab.all_paths:
@@ -83,9 +87,17 @@ def _add_other_kinds():
     run("w4", "iptables", "-A", "OUTPUT", "-o", "eth0", "-p", "tcp", "--syn", "--dport", "17000", "-j", "DROP")
     manual.enrol("w4", "--dial 203.0.113.24:443")
     manual.join_cluster("w4")
-    kubelet = main_pid("n1", "kubelet")
-    manual.enrol("n1", "--node-ip 10.0.0.21")
-    assert main_pid("n1", "kubelet") == kubelet, "join has restarted the kubelet of n1"
+
+
+def _connect_ordinary_node(lab):
+    if "n1" in lab.all_nodes:
+        assert "no way to the workers" in manual.enter("c1", "gotunnelctl invite w1").stderr
+    if lab.ordinary_node:
+        shell("n1", manual.code_block("docs/reference/node-network.md", "ordinary Node"))
+    if lab.all_paths:
+        kubelet = main_pid("n1", "kubelet")
+        manual.enrol("n1", "--node-ip 10.0.0.21")
+        assert main_pid("n1", "kubelet") == kubelet, "join has restarted the kubelet of n1"
 
 
 def _controller_state(host):

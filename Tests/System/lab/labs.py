@@ -8,6 +8,7 @@ from labkit.calico import Calico
 from labkit.calico_node import CalicoNode
 from labkit.cilium import Cilium
 from labkit.flannel import DualStackFlannel, Flannel
+from labkit.flannel_pods import FlannelOnWireGuard
 from labkit.flanneld import DualStackFlanneld, Flanneld
 from labkit.k3s import K3s
 from labkit.lab import Lab
@@ -23,6 +24,7 @@ PATHS = _node_network("paths", ("c1",), cni=Flannel(), all_paths=True)
 KUBECONFIG = _node_network("kubeconfig", ("c1",), cni=Calico())
 DUAL_STACK = _node_network("dual-stack", ("c1", "c2", "c3"), cni=DualStackFlannel(), is_dual_stack=True)
 RECIPES = _node_network("recipes", ("c1",), cni=Flannel())
+FROM_A_VPN = _node_network("from-a-vpn", ("c1",), cni=FlannelOnWireGuard())
 MIGRATION = Lab("migration", ("c1",), systemd=True, cni=Flannel())
 ADDRESS = Lab("address", ("c1", "c2", "c3"))
 NAME = Lab("name", ("c1", "c2", "c3"), endpoint="k8s-api.internal", proxy_mode="nftables", existing_cluster=True)

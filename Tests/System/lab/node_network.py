@@ -4,8 +4,8 @@ import ipaddress
 import json
 
 import pytest
-from labkit import manual, probes
-from labkit.lab import ORDINARY_NODE, WORKERS, get, internal_ip, kubectl, kubelab, run, shell, wait_for
+from labkit import probes
+from labkit.lab import WORKERS, get, internal_ip, kubectl, kubelab, run, wait_for
 
 from . import workloads
 
@@ -24,8 +24,6 @@ def prepare(lab):
     # Early, because a kubelet remembers a refusal.
     role = "--clusterrole=system:kubelet-api-admin"
     kubectl("create", "clusterrolebinding", "scraper", role, "--serviceaccount=default:default")
-    if lab.ordinary_node:
-        shell(ORDINARY_NODE, manual.code_block("docs/reference/node-network.md", "ordinary Node"))
     lab.cni.reconcile()
     probes.start(probes.all_probes(lab))
     workloads.create_services(lab)

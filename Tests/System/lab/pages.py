@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+import pytest
 from labkit import packages
 from labkit.lab import DIRECTORY, HOME, KUBELAB, run
 
@@ -40,6 +41,12 @@ class Page:
         """Stops before the next command that begins so."""
         while not self._steps[0].command.startswith(start):
             self._reader.follow(self._steps.pop(0))
+
+    def fail_next(self):
+        """Returns what the next command prints as it fails. It stays the next one."""
+        with pytest.raises(AssertionError, match="ended with code") as failure:
+            self._reader.follow(self._steps[0])
+        return str(failure.value)
 
     def finish(self):
         while self._steps:

@@ -119,10 +119,11 @@ def test_kubectl_from_a_laptop(cluster, laptop):
     page.finish()
 
 
-def test_the_laptops_token_is_enough_for_the_node_network_as_the_page_warns(cluster, laptop):
+def test_the_laptop_cannot_turn_the_node_network_on(cluster, laptop):
     page = open_page("kubectl-from-a-laptop.md", laptop=laptop)
-    page.follow_until("sed")
-    assert "Its node address is" in manual.enter("w2", "gotunnelctl join --node-network").output()
+    page.follow_until("gotunnelctl forward")
+    assert "--no-node-network" in manual.enter("w2", "gotunnelctl join --node-network").stderr
+    tunnel.expect_no_rules("w2")
     manual.enter("w2", "gotunnelctl leave").output()
 
 

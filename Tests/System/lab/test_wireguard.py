@@ -3,24 +3,17 @@
 import contextlib
 import json
 import os
-import shutil
 import statistics
 import subprocess
-from functools import partial
 
 import pytest
 from labkit import tunnel
-from labkit.lab import DIRECTORY, SOURCES, WORKERS, host_path, kubelab, run, shell, spawn, wait_for
+from labkit.lab import DIRECTORY, SOURCES, WORKERS, host_path, run, spawn, wait_for
 
-from support import ROOT
-
-from . import pod_network, podnet, workloads
+from . import pod_network, podnet, vpn, workloads
 from .labs import WIREGUARD
 
-WIREGUARD_GO = str(ROOT / ".build-tools/wireguard-go/usr/bin/wireguard-go")
-"""From `scripts/setup bench`."""
-
-pytestmark = [pytest.mark.labs(WIREGUARD), pytest.mark.needs("cc", "iperf3", "wg", WIREGUARD_GO)]
+pytestmark = [pytest.mark.labs(WIREGUARD), pytest.mark.needs("cc", "iperf3", "wg", vpn.WIREGUARD_GO)]
 
 SECONDS = 6
 WARM_UP = 2
@@ -28,7 +21,6 @@ QUERIES = 100
 NODES = ("c1", *WORKERS)
 
 LOSSY_MBIT, LOSSY_ROUND_TRIP_MS, LOSSY_PERCENT = 200, 40, 0.5
-WIREGUARD_PORT = 51820
 
 COLUMNS = "{:<14} {:<20} {:>12} {:>9} {:>12} {:>9} {:>11} {:>7}"
 
@@ -51,23 +43,8 @@ def _lossy_uplink():
 
 @contextlib.contextmanager
 def _wireguard():
-    keys = {node: shell(node, "umask 077; wg genkey | tee wg.key | wg pubkey").strip() for node in NODES}
     with contextlib.ExitStack() as cleanup:
-        for number, node in enumerate(NODES, 1):
-            # The hosts do not see the sources.
-            shutil.copy(WIREGUARD_GO, host_path(node, "/var/lib/home"))
-            kubelab("start", node, "wireguard", "/var/lib/home/wireguard-go", "--foreground", "wg0").output()
-            cleanup.callback(kubelab, "stop", node, "wireguard")
-            wait_for(f"{node} has wg0", partial(shell, node, "wg set wg0 private-key wg.key; echo done"))
-            shell(node, f"ip address add 10.99.0.{number}/24 dev wg0; ip link set wg0 up; ip route add 10.244.0.0/16 dev wg0")
-        run("c1", "wg", "set", "wg0", "listen-port", str(WIREGUARD_PORT))
-        for number, worker in enumerate(WORKERS, 2):
-            ports = ("element", "ip", "router", "open_udp_ports", f"{{ {WIREGUARD_PORT} }}")
-            run(f"nat{worker[1]}", "nft", "add", *ports)
-            cleanup.callback(run, f"nat{worker[1]}", "nft", "delete", *ports)
-            shell("c1", f"wg set wg0 peer {keys[worker]} allowed-ips 10.99.0.{number}/32,{podnet.pod_cidr(worker)}")
-            hub = f"endpoint 203.0.113.11:{WIREGUARD_PORT} persistent-keepalive 5 allowed-ips 10.99.0.0/24,10.244.0.0/16"
-            shell(worker, f"wg set wg0 peer {keys['c1']} {hub}")
+        vpn.connect(cleanup, {worker: [podnet.pod_cidr(worker)] for worker in WORKERS}, "10.244.0.0/16")
         yield
 
 

@@ -7,7 +7,7 @@ import pytest
 
 pytestmark = [pytest.mark.root, pytest.mark.long]
 HOSTS = {"w1": "10.0.0.21", "w2": "10.0.0.22", "w3": "10.0.0.23"}
-KEYS = ("dial", "node_ip", "ephemeral_seconds")
+KEYS = ("dial", "node_ip", "ephemeral_seconds", "node_address")
 
 
 class Life:
@@ -22,6 +22,10 @@ class Life:
         assert self.c1.ctl("status")["voters"] == self.voters
         assert ("9100" in self.c1.ctl("settings", "show")["text"]) == bool(self.port)
         for name, worker in self.workers.items():
+            if "node_address" in worker:
+                self.world.wait_for_links(name, len(self.voters))
+                assert not self.world[name].node_address()
+                continue
             self.world.wait_until_connected("c1", name)
             assert (self.world.node(name) == HOSTS[name]) == ("node_ip" in worker)
 
@@ -31,8 +35,14 @@ class Life:
             return self.world.must(name, "join", invitation, "--name", name)
         options, self.workers[name] = self.random.choice([
             ([], {}), (["--dial", HOSTS[name]], {"dial": f"{HOSTS[name]}:17100"}),
-            (["--node-ip", HOSTS[name]], {"node_ip": HOSTS[name]}), (["--ephemeral", "1h"], {"ephemeral_seconds": 3600})])
+            (["--node-ip", HOSTS[name]], {"node_ip": HOSTS[name]}), (["--ephemeral", "1h"], {"ephemeral_seconds": 3600}),
+            (["--no-node-network"], {"node_address": False})])
         return self.world.join(name, *options)
+
+    def make_worker(self, _):
+        for name, worker in self.workers.items():
+            if worker.pop("node_ip", None):
+                self.world.must(name, "join", self.c1.invite(name, "--replace", "--worker"), "--name", name)
 
     def readdress(self, name):
         if "dial" in self.workers.get(name, {}):
@@ -95,7 +105,7 @@ def test_random_commands(world, seed):
     kubeconfig = world.directory / "admin.yaml"
     world.machine("c1", "server").set_up("init", "--kubeconfig", kubeconfig, "--advertise", "10.0.0.11", "--yes")
     life = Life(world, seed)
-    others = [life.readdress, life.leave, life.configure, life.change_controllers, life.restore, life.rebuild]
+    others = [life.make_worker, life.readdress, life.leave, life.configure, life.change_controllers, life.restore, life.rebuild]
     commands = [life.join] * 6 + others
     life.random.shuffle(commands)
     for command in [life.join] * 3 + commands:

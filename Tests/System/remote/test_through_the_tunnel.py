@@ -3,10 +3,11 @@
 import itertools
 import json
 import shutil
-from pathlib import Path
 
 import pytest
 from tunnelkit.commands import wait_for
+
+from support import ROOT
 
 from .fleet import ADDRESSES, AS_USER, HOME
 
@@ -96,7 +97,7 @@ def test_token_replacement_keeps_the_login(fleet):
 
 @pytest.mark.long
 def test_token_replacement_killed_at_each_step(fleet):
-    shutil.copy(Path(__file__).with_name("kill_after.py"), fleet.w1.path("/run"))
+    shutil.copy(ROOT / "Tests/System/support/kill_after.py", fleet.w1.path("/run"))
     for step in itertools.count(1):
         old, join = stored_token(fleet), f"gotunnelctl join {fleet.invite('--replace')}"
         if fleet.type(f"sudo python3 /run/kill_after.py {step} {join}") == "finished\n":

@@ -55,7 +55,7 @@ def _invitation(output: str) -> str:
     return strings[0]
 
 
-def _install_packages(lab: Lab) -> None:
+def install_packages(lab: Lab) -> None:
     directory = DIRECTORY / "packages"
     packages.provide(directory)
     for host in lab.nodes:
@@ -66,7 +66,7 @@ def _install_packages(lab: Lab) -> None:
 
 def create_cluster(lab: Lab) -> None:
     """All that comes before `gotunnelctl init`."""
-    _install_packages(lab)
+    install_packages(lab)
     run_kubeadm(lab)
 
 
@@ -82,7 +82,7 @@ def run_kubeadm(lab: Lab) -> None:
 
 def set_up_k3s(lab: Lab, observer: Observer) -> None:
     """The same quick start, with k3s's agent in place of `kubeadm join`."""
-    _install_packages(lab)
+    install_packages(lab)
     k3s.start_servers(lab)
     invitation = _invitation(_succeed("c1", init_command(lab), observer))
     for host in lab.controllers[1:]:
