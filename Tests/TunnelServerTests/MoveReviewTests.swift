@@ -27,6 +27,7 @@ import Testing
         #expect(self.review(phase, internalIP: Self.new).next?.phase == phase)
         #expect(self.review(phase, hasPassed: true, internalIP: Self.new).next?.phase == .moved)
         #expect(self.review(phase, internalIP: Self.new, overlay: Self.new).next?.phase == .moved)
+        #expect(self.review(phase, client: .worker).next?.phase == .moved)
         #expect(self.review(phase, internalIP: nil).next?.phase == .moved)
     }
 

@@ -42,7 +42,7 @@ package struct OverlayTrial: Codable, Sendable, Equatable {
     /// Of each list, so that the answer fits into a frame.
     package static let listLimit: Int = 8
 
-    /// How many pairs have passed. A Node without a daemon counts if it answers a controller's node address.
+    /// How many pairs have passed.
     package var passed: Int = 0
     package var failures: [Failure] = []
     /// Says which Nodes without a daemon have no way to the workers, and how to mend that; left out if there are none.

@@ -21,6 +21,8 @@ package struct Applicant: Equatable, Sendable {
     /// to tell: it will be no Node of this cluster, or it is a controller too.
     package var addresses: [IPAddress]?
     package var wantsNodeNetwork: Bool = false
+    /// Whether it has the files of a Node, of whatever cluster.
+    package var isNode: Bool = false
     /// The Node that the server has recognised by those addresses. It is not sent.
     package var ownNode: OwnNode?
 

@@ -24,7 +24,7 @@ package enum RecordKind: String, CaseIterable, Sendable {
     case removed
     /// The `NodeMove` of a worker.
     case move
-    /// The `ServerKeyRecord` of a removed server, with which it can learn of its removal and nothing else.
+    /// The `ServerKeyRecord` of a removed server, with which it can learn of its removal and nothing else; or one byte.
     case departed
 
     package func key(_ name: String) -> String { "\(self.rawValue)/\(name)" }

@@ -87,7 +87,7 @@ extension RecordTransaction {
             // Nothing may take it for a worker any more.
             if old != nil, old?.place.nodeIP == nil { self.deleteAddress(ofWorker: name) }
         } else if let address = old?.place.nodeIP {
-            self.set(NodeMove(.onTrialAsOrdinaryNode, node: name, ownAddress: address), of: name)
+            self.set(NodeMove(.onTrialAsOrdinaryNode, node: applicant.ownNode?.name ?? name, ownAddress: address), of: name)
         } else if old == nil, let node = applicant.ownNode {
             let phase: NodeMove.Phase = applicant.wantsNodeNetwork ? .onTrial : .outside
             self.set(NodeMove(phase, node: node.name, ownAddress: node.address), of: name)

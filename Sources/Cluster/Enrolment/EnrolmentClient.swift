@@ -60,7 +60,8 @@ package struct EnrolmentClient: Sendable {
         var request = LinkRequest(joiningWith: AuthenticationKey(credential, for: .clientToken))
         request.body.writeWireText(current?.id ?? "")
         request.body.writeMultipleIntegers(
-            applicant.nodeIP?.ipv4 ?? 0, UInt8(flags: applicant.waits, applicant.addresses != nil, applicant.wantsNodeNetwork))
+            applicant.nodeIP?.ipv4 ?? 0,
+            UInt8(flags: applicant.waits, applicant.addresses != nil, applicant.wantsNodeNetwork, applicant.isNode))
         if let addresses = applicant.addresses?.prefix(Applicant.addressLimit) {
             request.body.writeInteger(UInt8(addresses.count))
             for address in addresses { request.body.writeBytes([UInt8(address.bytes.count)] + address.bytes) }
@@ -218,6 +219,7 @@ extension LinkRequest {
         else { return Applicant() }
         var applicant = Applicant(nodeIP: nodeIP == 0 ? nil : IPAddress(ipv4: nodeIP), waits: flags & 1 != 0)
         applicant.wantsNodeNetwork = flags & 4 != 0
+        applicant.isNode = flags & 8 != 0
         guard flags & 2 != 0, let count = body.readInteger(as: UInt8.self) else { return applicant }
         applicant.addresses = (0..<count).compactMap { _ in
             body.readLengthPrefixedSlice(as: UInt8.self).flatMap { IPAddress(packed: $0.readableBytesView) }

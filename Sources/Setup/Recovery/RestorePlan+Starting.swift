@@ -121,7 +121,7 @@ extension RestorePlan {
               For one that has joined since, add the --dial, --node-ip or --ephemeral that it had.\
             \(note("Invited at the time", invited))
             - A worker or invitation that was revoked since is valid again. Revoke it again.\(note("Workers in the backup", workers))
-            - Repeat any later readdress, change of the settings or cluster rotate-secret.\
+            - Repeat any later remove, readdress, change of the settings or cluster rotate-secret.\
             \(note("Dialled workers", workers.filter { records.worker($0)?.place.dial != nil }))
             """
     }

@@ -50,7 +50,7 @@ package struct RouteClaims: WirePayload, Equatable {
     }
     /// Nil unless the client takes part in direct links. The fields from here on are only in the registry.
     package var locator: Locator?
-    /// The client's Node is reached without the tunnel.
+    /// The client's Node is reached without the tunnel. A client sends this too, for as long as it is on trial.
     package var isOrdinaryNode: Bool = false
 
     /// Truncates the list to what fits into a registry entry.

@@ -139,6 +139,29 @@ def test_an_ordinary_node_stays_one_if_it_reaches_only_the_controllers_internal_
     cluster.wait_for_pods()
 
 
+@pytest.mark.long
+def test_an_ordinary_node_of_another_name_gets_its_trial(world):
+    cluster = Cluster(world, LAN)
+    world.join("n2", "--node-ip", LAN["n2"])
+    world.machine("short", "client", "n1").set_up("join", world["c1"].invite("short", "--node-ip", LAN["n1"]))
+    joined = world["short"].ctl("join", world["c1"].invite("short", "--replace", "--worker", "--yes"))
+    assert "keeps its own way" in " ".join(joined["warnings"])
+    cluster.wait_for_pods()
+
+
+@pytest.mark.long
+def test_a_controller_that_has_not_read_the_nodes_enrols_none_of_them(world, rented):
+    invitation, kubeconfig = world["c1"].invite("n1"), world.machine("n1", "client").root / "etc/kubernetes/kubelet.conf"
+    kubeconfig.parent.mkdir(parents=True)
+    kubeconfig.touch()
+    world["c1"].stop()
+    world.apis[0].responsive.clear()
+    world["c1"].start()
+    wait_for("it is refused", lambda: "has not read the Nodes" in world.type("n1", "join", invitation, "--name", "n1").stderr)
+    world.apis[0].responsive.set()
+    assert world["c1"].ctl("enrolment", "list")["workers"] == []
+
+
 def test_a_worker_cannot_become_an_ordinary_node_at_another_address(world, rented):
     world.join("n1")
     rented.finish_move("n1")

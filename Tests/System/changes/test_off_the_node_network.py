@@ -35,6 +35,17 @@ def test_by_its_invitation(cluster):
     cluster.wait_until_connected("laptop", "c1")
 
 
+@pytest.mark.long
+def test_a_policy_also_ends_direct_links(cluster):
+    cluster.host("w2", "192.168.1.12", "router")
+    for name in "laptop", "w2":
+        cluster.join(name)
+    cluster.wait_until_connected("laptop", "w2")
+    cluster.wait_until_direct("laptop", "w2")
+    cluster.set_settings('clients: {laptop: {node_network: false}, "*": {}}')
+    wait_for("it is cut off", lambda: not cluster.reaches("laptop", "w2") and not cluster.reaches("w2", "laptop"))
+
+
 def test_by_a_policy_that_only_lists_services(cluster):
     cluster.set_settings("clients: {laptop: {services: [apiserver]}}")
     invitation = cluster["c1"].invite("laptop")

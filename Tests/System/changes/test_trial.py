@@ -112,8 +112,7 @@ def test_a_worker_whose_firewall_keeps_the_overlay_in(world):
     run("w1", "nft table ip other { chain out { type filter hook output priority 0 ; policy drop ; oif lo accept ; "
               "ct state established,related accept ; tcp dport { 443, 6443, 17000 } accept ; udp dport 4789 accept ; } ; }")
     command = begin_join(world, "w1", "client", world["c1"].invite("w1"))
-    (warning,) = world["w1"].ctl(*command)["warnings"]
-    assert "the pods here are cut off" in warning
+    assert_not_ready(world.type("w1", *command), "an overlay's packets do not pass between w1 and c1", "8472")
     run("w1", "nft insert rule ip other out udp dport 4789 drop")
     assert_not_ready(world.type("w1", *command), "of the nftables table ip other drops by default", "8472")
 

@@ -128,6 +128,7 @@ def test_init_and_doctor_notice_a_taken_link_port_and_a_controller_without_gotun
         return [" ".join(warnings), " ".join(doctor(world["c1"], None))]
 
     lay_out(world, "c1", "c2")
+    run("c2", "ip route add 198.19.0.0/16 via 10.0.0.11 metric 50000")
     set_up(world, "c1")
     run("c1", "nft table ip portmap { chain out { type nat hook output priority -100 ; "
               f"ip daddr {PUBLIC['c1']} tcp dport 17000 dnat to 10.0.0.99:8443 ; }} ; }}")

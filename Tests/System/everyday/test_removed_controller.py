@@ -66,3 +66,16 @@ def test_the_leader_replaces_the_secret_once_that_locks_no_learner_out(directory
     site.run(c1, "cluster", "add", "c2")
     wait_for("it is rotated", (c1.state / "cluster-secrets.json").exists, 60)
     wait_for("doctor is content", lambda: "still knows" not in " ".join(site.doctor(c1)))
+
+
+def test_a_removal_does_not_strand_a_controller_whose_join_is_unfinished(directory, programs, children):
+    site = LoopbackCluster(directory, programs, children)
+    c1, _ = site.controller("c1"), site.controller("c2")
+    c3, (port,) = site.machine("c3", "server"), free_ports(1)
+    join = ["join", c1.invite("--controller"), "--advertise", f"{LOOPBACK}:{port}", "--listen", LOOPBACK, "--name", "c3"]
+    c3.ctl(*join)
+    assert "would lock out c3" in site.run(c1, "remove", "c2", "--yes")
+    c3.start()
+    c3.ctl(*join)
+    wait_for("the secret is replaced", lambda: "still knows" not in site.run(c1, "remove", "c2", "--yes"))
+    assert (c3.state / "cluster-secrets.json").exists()

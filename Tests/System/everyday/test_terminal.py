@@ -29,7 +29,7 @@ def test_without_arguments_it_lists_the_everyday_commands(programs):
     assert run(program) == run(program, "--help")
 
 
-@pytest.mark.parametrize(("arguments", "code"), [("invite w3 w4", 64), ("doctor --all", 64), ("invite --help", 0)])
+@pytest.mark.parametrize(("arguments", "code"), [("remove w3 w4", 64), ("doctor --all", 64), ("remove --help", 0)])
 def test_a_usage_line_breaks_between_options(programs, arguments, code):
     text, actual = show([programs / "gotunnelctl", *arguments.split()])
     assert actual == code and "[--json]" in text

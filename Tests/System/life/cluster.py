@@ -20,6 +20,8 @@ def set_up(world, servers):
     world.machine("c1", "server").set_up("init", "--kubeconfig", kubeconfig, "--advertise", world.addresses["c1"], "--yes")
     for name in servers[1:]:
         add_controller(world, name, world["c1"].invite("--controller"))
+    for name in set(SERVERS) - set(servers):
+        run(name, "ip route add 198.19.0.0/16 via 203.0.113.11 metric 50000")
     world.join("w1")
 
 

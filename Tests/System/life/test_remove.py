@@ -46,7 +46,7 @@ def test_the_leader_whom_the_others_files_list(world, is_running):
     assert not world["c3"].ctl("remove", "c1")["changed"]
 
     give_up(world, "c1", advised(said, "run there"))
-    world.must("c2", *advised(said, "cluster secret"))
+    assert "the cluster secret is replaced" in said
     add_controller(world, "c1", world["c2"].invite("--controller"))
     assert_works(world, *SERVERS)
 

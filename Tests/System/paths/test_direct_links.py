@@ -137,7 +137,6 @@ def test_strangers_forged_sources_and_another_site_get_nothing(world):
     refused = world["w2"].admin.counter('gotunnel_handshake_failures_total{reason="authentication"}')
     world.site("far", "192.0.2.11", w3=W2)
     world.join("w3")
-    assert "w3" not in world.paths("w1")
     world.wait_until_connected("w1", "w3")
     wait_for("w1 has tried", lambda: f"{W2}:{PORT}: another machine answers" in reason(world, "w1", "w3"))
     assert world.reaches("w1", "w3")

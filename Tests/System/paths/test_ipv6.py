@@ -84,8 +84,8 @@ def test_an_ordinary_node_has_its_own_ipv6_address_on_a_direct_link(world):
     world.host("w1", "198.51.100.7")
     world.init("c1")
     world.put_node("n1", "10.0.0.21", "fd00:10::21")
-    world.join("w1")
     world.join("n1", "--node-ip", "10.0.0.21")
+    world.join("w1")
     world.wait_until_connected("n1", "w1", 6)
     assert world.node("n1", 6) == "fd00:10::21"
     with transfer_from("w1", "fd00:10::21") as transfer:

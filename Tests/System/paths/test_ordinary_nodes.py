@@ -25,8 +25,9 @@ def set_up(world, servers):
     world.host("n1", N1)
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init(*servers)
-    world.put_node("n1", N1)
     world.join("w1")
+    world.put_node("n1", N1)
+    wait_for("c1 knows n1", lambda: "n1" in [row["name"] for row in world["c1"].ctl("nodes")])
 
 
 def test_it_reaches_the_workers_despite_a_source_check_and_a_lost_controller(world, report):
@@ -136,8 +137,8 @@ def test_ipv6_takes_the_lan_if_its_client_stops_with_only_a_direct_link(world):
     world.host("w1", "192.0.2.7")
     world.init("c1")
     world.put_node("n1", N1, "2001:db8:10::21")
-    world.join("w1")
     world.join("n1", "--node-ip", N1)
+    world.join("w1")
     world.wait_until_connected("n1", "w1", 6)
     worker = world.node("w1", 6)
     with transfer_from("n1", worker):

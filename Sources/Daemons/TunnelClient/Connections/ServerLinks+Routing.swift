@@ -22,6 +22,7 @@ extension ServerLinks {
     private var claims: RouteClaims {
         var claims = self.settings.routeClaims
         claims.device = self.packets?.report
+        claims.isOrdinaryNode = self.packets?.isOnTrial ?? false
         claims.carriesIPv6 = self.packets?.device.carriesIPv6 ?? false
         claims.sharedAddresses = self.packets?.device.sharedAddresses.compactMap(\.node).map { .init($0) } ?? []
         return claims

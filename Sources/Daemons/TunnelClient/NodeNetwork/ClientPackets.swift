@@ -131,6 +131,8 @@ final class ClientPackets {
     }
 
     /// What the servers are told about the device.
+    var isOnTrial: Bool { self.device.assignment?.isOnTrial ?? false }
+
     var report: RouteClaims.Device? {
         self.address.map { .init(address: $0, problem: self.device.problem ?? "", programs: self.device.learned.programs) }
     }

@@ -118,20 +118,22 @@ final class SecretRotation: Sendable {
     // MARK: Rotating
 
     /// Rotates after a removal, unless that would lock out a server that the operator may still want.
-    /// - Returns: the servers without a vote that are down, and so are locked out too.
-    func rotateAfterRemoval() async throws -> [ServerName] {
+    func rotateAfterRemoval() async throws {
         let view: ClusterView = await self.cluster.view()
-        let plan = RotationPlan(on: self.voter.name, view, self.store.records, force: false)
-        let others: [ServerName] = plan.lockedOut.filter { name in
-            if case .removed? = self.store.records.formerController(name)?.fate { false } else { true }
+        let records: Records = self.store.records
+        let plan = RotationPlan(on: self.voter.name, view, records, force: false)
+        let listed: [ServerName] = plan.lockedOut.filter { name in view.members.contains { $0.name == name } }
+        let joining: [ServerName] = records.names(of: .controller).filter { view.leadership?.voters.voter(named: $0) == nil }
+        let waitedFor: ServerName? = (listed + joining + plan.keyless).first { name in
+            if case .removed? = records.formerController(name)?.fate { joining.contains(name) } else { true }
         }
-        if let name = others.first(where: view.linked.contains) {
+        if let name = waitedFor {
             throw AdminError(
-                409, "\(name) is no voter, and would be locked out: run gotunnelctl cluster add \(name), or remove it")
+                409,
+                "that would lock out \(name), which is not a running voter. If it is gone or none of yours, run gotunnelctl remove "
+                    + "\(name); else start it, and finish its join or run gotunnelctl cluster add \(name)")
         }
-        if let name = plan.keyless.first { throw AdminError(409, "\(name) is down, and has no key to fetch a new secret with") }
         _ = try await self.rotate(force: false)
-        return others
     }
 
     /// On the leader, makes up for a rotation that was not possible at a removal. Runs until it is cancelled.
@@ -142,7 +144,7 @@ final class SecretRotation: Sendable {
             defer { seen = due }
             guard due != nil, due == seen, self.key != nil, self.directory.leadership?.role == .leader else { continue }
             // The servers' findings say that it is still due.
-            _ = try? await self.rotateAfterRemoval()
+            try? await self.rotateAfterRemoval()
         }
     }
 

@@ -1,5 +1,6 @@
 import Addresses
 import AdminModel
+import ClusterAPI
 import ClusterRecords
 import Identity
 import Support
@@ -49,16 +50,20 @@ final class SessionPaths {
     func answer(on driver: SessionDriver, from source: String, isEnrolled: Bool) {
         guard self.isActive, driver.isAttached else { return }
         let policy = self.access.rules.current.policy
-        // A direct link takes packets for one address only.
-        func hasOneAddress(_ worker: String) -> Bool { self.access.enrolment.records.move(of: worker)?.carriedAddress == nil }
+        func mayHaveLinks(_ worker: String) -> Bool {
+            let records: Records = self.access.enrolment.records
+            // A direct link takes packets for one address only.
+            return records.move(of: worker)?.carriedAddress == nil
+                && self.access.rules.current.claims.refusalOfNodeNetwork(for: worker, in: records) == nil
+        }
         // The state is read under the lock, so that a change is either seen or finds this worker among the watchers.
         var answer: Introductions = self.nodes.introducer.update { table in
             let cluster = IntroductionTable.Cluster(
-                isEnabled: self.isEnabled && hasOneAddress(self.client), records: self.access.enrolment.records,
+                isEnabled: self.isEnabled && mayHaveLinks(self.client), records: self.access.enrolment.records,
                 nodes: self.nodes.current,
                 mayConnect: {
                     policy.mayConnect(client: $0).isAllowed && !self.access.split.current.revokedElsewhere.contains($0)
-                        && hasOneAddress($0)
+                        && mayHaveLinks($0)
                 })
             return table.answer(
                 self.report, of: self.client, key: isEnrolled ? cluster.records.worker(self.client)?.key : nil, in: cluster)

@@ -137,13 +137,19 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         if applicant.wantsNodeNetwork, let refusal = rules.claims.refusalOfNodeNetwork(for: name, isMember: isMember) {
             throw EnrolmentError(.refused, refusal)
         }
-        guard let addresses = applicant.addresses, let check = NodeNameCheck(name, in: self.shared) else { return applicant }
-        if let refusal = check.refusal(ofMachineWith: addresses, invitedBy: invitation) {
-            throw EnrolmentError(.refused, refusal)
-        }
         var known: Applicant = applicant
-        known.ownNode = check.ownNode(
-            ofMachineWith: addresses, source: HostPort(peer.address)?.address?.unmapped, in: self.shared)
+        if let addresses = applicant.addresses, let check = NodeNameCheck(name, in: self.shared) {
+            if let refusal = check.refusal(ofMachineWith: addresses, invitedBy: invitation) {
+                throw EnrolmentError(.refused, refusal)
+            }
+            known.ownNode = check.ownNode(
+                ofMachineWith: addresses, source: HostPort(peer.address)?.address?.unmapped, in: self.shared)
+        } else if let address = records.worker(name)?.place.nodeIP {
+            known.ownNode = self.shared.node(withInternalIP: address).map { Applicant.OwnNode(name: $0.name, address: address) }
+        }
+        let becomesWorker: Bool =
+            invitation.nodeAddress == .granted || (records.worker(name) == nil && invitation.place.nodeIP == nil)
+        if applicant.wantsNodeNetwork, becomesWorker { try self.shared.expectTrialToProtect(known, named: name) }
         return known
     }
 

@@ -47,13 +47,27 @@ extension NodeNameCheck {
     /// The Node that the machine is already, and that reaches the cluster by itself. Two homes may both have a 192.168.1.10, so a
     /// Node of another name counts only if the request comes from its address.
     func ownNode(ofMachineWith addresses: [IPAddress], source: IPAddress?, in shared: SharedState) -> Applicant.OwnNode? {
-        let atSource: Node? = source.flatMap { address in
-            shared.routing.watcher?.withView { $0.nodes(withAddress: .address(address)).first { $0.internalIPv4 == address } }
-        }
+        let atSource: Node? = source.flatMap(shared.node)
         guard let node = self.node ?? atSource, !node.isControlPlane, let address = node.internalIPv4, addresses.contains(address)
         else { return nil }
         let isReturning: Bool = shared.enrolment.records.move(of: self.name)?.ownAddress == address
         let isDirect: Bool = !self.isLeftByWorker && !shared.routing.isTunnelled(node.name)
         return isReturning || isDirect ? Applicant.OwnNode(name: node.name, address: address) : nil
+    }
+}
+
+extension SharedState {
+    func node(withInternalIP address: IPAddress) -> Node? {
+        self.routing.watcher?.withView { $0.nodes(withAddress: .address(address)).first { $0.internalIPv4 == address } }
+    }
+
+    /// Throws if a Node that becomes a worker now would get no trial, and so lose its own way at once.
+    func expectTrialToProtect(_ applicant: Applicant, named name: String) throws(EnrolmentError) {
+        guard self.routing.nodes != nil else { return }
+        if applicant.isNode, self.routing.watcher?.withView({ $0.nodes.isLoaded }) == false {
+            throw EnrolmentError(.unanswered, "it has not read the Nodes, and \(name) may be one of them; check its apiserver")
+        }
+        guard applicant.ownNode != nil, let older = self.directory.server(before: "0.9.0") else { return }
+        throw EnrolmentError(.refused, "\(name) is a Node, whose pods \(older) would cut off: upgrade every controller first")
     }
 }

@@ -30,7 +30,8 @@ struct ServerReporter: Sendable {
         let elections: String? = ServerStatus.warning(aboutElections: self.directory.recentElections)
         let leadership: [DaemonReport.Finding] = elections.map { [DaemonReport.Finding(ReportedFinding.leadership, $0)] } ?? []
         let secret: [DaemonReport.Finding] = [self.store.records.rotationIsDue].compactMap(\.self).map {
-            .init("cluster secret", "the removed controller \($0) still knows it; run gotunnelctl cluster rotate-secret")
+            .init(
+                "cluster secret", "the removed controller \($0) still knows it; repeat gotunnelctl remove \($0), which says why")
         }
         return self.restartRisks.current + self.clusterRisks.current + leadership + secret
             + MachineFindings.current(

@@ -24,7 +24,7 @@ struct MoveKeeper: Sendable {
             }
             records = current
             guard watcher.withView({ $0.nodes.isLoaded }) else { continue }
-            let clients: [String: MoveReview.Client] = self.ownClients(among: moves)
+            let clients: [String: MoveReview.Client] = self.shared.routing.nodes?.movingClients ?? [:]
             for worker in Set(moves.keys).union(clients.keys) {
                 let move: NodeMove? = moves[worker]
                 await self.apply(
@@ -36,17 +36,6 @@ struct MoveKeeper: Sendable {
     }
 
     private var range: CIDR? { self.shared.routing.nodes == nil ? nil : self.shared.settings.current.kubernetes?.nodeCIDR }
-
-    /// Only enrolled ones, because only `join` begins a trial.
-    private func ownClients(among moves: [String: NodeMove]) -> [String: MoveReview.Client] {
-        guard let nodes = self.shared.routing.nodes else { return [:] }
-        var clients: [String: MoveReview.Client] = [:]
-        for worker in nodes.clientsWithoutPackets { clients[worker] = .withoutNodeNetwork }
-        for (worker, move) in moves where move.phase != .moved && nodes.hasNodeAddress(worker) {
-            if self.shared.routing.packetCarriers(of: worker).contains(self.shared.name) { clients[worker] = .withNodeAddress }
-        }
-        return clients
-    }
 
     private func apply(_ review: MoveReview) async {
         if review.isBackToOwnWay { self.shared.routing.forgetTunnelled(review.worker) }

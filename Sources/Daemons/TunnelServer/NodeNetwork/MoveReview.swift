@@ -8,7 +8,10 @@ struct MoveReview {
     enum Client {
         case absent
         case withoutNodeNetwork
+        /// It is on trial.
         case withNodeAddress
+        /// It has given up its own way, as a client of 0.8.0 does at once, or one that a server of 0.8.0 has told so.
+        case worker
     }
 
     let worker: String
@@ -22,6 +25,7 @@ struct MoveReview {
 
     /// What the record is to become; nil for none.
     var next: NodeMove? {
+        if self.client == .worker, self.isEnrolled { return self.move?.entering(.moved) }
         guard let node else { return self.isEnrolled ? self.withoutNode : nil }
         switch (self.client, self.move?.phase) {
         case (.withoutNodeNetwork, nil) where self.range != nil: return NodeMove(.outside, node: self.worker, ownAddress: nil)

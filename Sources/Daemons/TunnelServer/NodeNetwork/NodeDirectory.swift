@@ -29,7 +29,7 @@ final class NodeDirectory: Sendable {
         var programs: [String: ProgramPorts] = [:]
         /// By worker, and by the server that has the session.
         var sharedAddresses: [String: [ServerName: [RouteClaims.SharedAddress]]] = [:]
-        var clientsWithoutPackets: Set<String> = []
+        var movingClients: [String: MoveReview.Client] = [:]
         var obstacles: [String: Obstacle] = [:]
         var readiness: Readiness = .starting
     }
@@ -88,14 +88,10 @@ final class NodeDirectory: Sendable {
         self.state.withLock { $0.workerProblems[worker] = text.isEmpty ? nil : text }
     }
 
-    /// The enrolled clients of Nodes that are linked here, and do not ask for the node network.
-    var clientsWithoutPackets: Set<String> { self.state.withLock { $0.clientsWithoutPackets } }
+    /// The enrolled clients of Nodes that are linked here, apart from the workers whose records agree with them.
+    var movingClients: [String: MoveReview.Client] { self.state.withLock { $0.movingClients } }
 
-    func set(isWithoutPackets: Bool, _ client: String) {
-        self.state.withLock { state in
-            if isWithoutPackets { state.clientsWithoutPackets.insert(client) } else { state.clientsWithoutPackets.remove(client) }
-        }
-    }
+    func set(_ state: MoveReview.Client?, ofMoving client: String) { self.state.withLock { $0.movingClients[client] = state } }
 
     /// By the names of the ordinary Nodes' clients.
     var programs: [String: ProgramPorts] { self.state.withLock { $0.programs } }

@@ -65,7 +65,8 @@ extension ServerNodeNetwork {
                     // Its Node has gone back, and the address is only kept for it.
                     if move?.phase == .outside, reported[name]?.node != number { return nil }
                     return status.with(
-                        .offline, linked.contains(name) ? "its client has no node_network" : "its client is not linked")
+                        .offline,
+                        linked.contains(name) ? "its client has no node_network, or may not use it" : "its client is not linked")
                 }
                 if let problem = self.routing.nodes?.problem(of: name) { return status.with(.offline, "on \(name): \(problem)") }
                 guard move == nil else {

@@ -43,7 +43,7 @@ struct RemovalAdmin {
             result.remaining.append("\(server) has not confirmed the removal, and may still accept \(plan.name): \(reason)")
         }
         if result.role == .controller, self.shared.enrolment.records.rotationIsDue != nil {
-            result.remaining.insert(contentsOf: await self.rotate(), at: 0)
+            result.remaining.insert(contentsOf: await self.rotate(without: plan.name), at: 0)
         }
         if let split = self.shared.split.current.status { result.remaining.append("\(split.message); see gotunnelctl doctor") }
         return result
@@ -111,13 +111,13 @@ struct RemovalAdmin {
     }
 
     /// Returns what is left for the operator.
-    private func rotate() async -> [String] {
+    private func rotate(without name: ServerName) async -> [String] {
         do {
-            let lockedOut: [ServerName] = try await self.rotation.rotateAfterRemoval()
+            try await self.rotation.rotateAfterRemoval()
             return ["the cluster secret is replaced, so make a new backup"]
-                + lockedOut.map { "\($0) is down and no voter, so it has to join again" }
         } catch {
             return ["it still knows the cluster secret, which the leader replaces as soon as it can: \(error)"]
+                + self.shared.enrolment.records.waysBack(for: name, as: .controller, at: .now())
         }
     }
 

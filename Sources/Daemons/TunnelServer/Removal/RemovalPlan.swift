@@ -35,10 +35,12 @@ struct RemovalPlan {
         return keys.contains { self.records[$0] != nil } || self.records.nodeAddress(of: .server(self.name)) != nil
     }
 
-    /// `cluster remove` and a restore leave a record too, but do not rotate.
+    /// `cluster remove` and a restore leave a record too, but do not rotate. Nor did a removal before 0.9.0.
     var needsRotation: Bool {
         guard self.hasClusterSecret else { return false }
-        if case .removed? = self.records.formerController(self.name)?.fate { return self.isController }
+        if case .removed? = self.records.formerController(self.name)?.fate {
+            return self.isController || self.records[RecordKind.departed.key(self.name)] == nil
+        }
         return true
     }
 
@@ -125,7 +127,7 @@ struct RemovalPlan {
         }
         let others: [PeerAddress] = self.view.members.filter { $0.name != self.name }.flatMap(\.addresses)
         result.addresses = self.formerController(isFinal: true).addresses.filter { !others.contains($0) }.map(\.text)
-        result.changed = self.isController
+        result.changed = self.isController || self.needsRotation
         if self.voter != nil, let voters = self.view.servers(under: .embedded)?.filter({ $0 != self.name }) {
             let tolerance: String = voters.count < 3 ? "; the cluster then tolerates no failure" : ""
             result.effects.append("it loses its vote, which leaves \(voters.joined(separator: ", "))\(tolerance)")
@@ -137,7 +139,7 @@ struct RemovalPlan {
             result.effects.append(
                 "these workers have no other link at present: \(PrintableText.list(self.dependants, limit: 10))")
         }
-        if result.changed { result.effects.append("it is no longer listed, dialled, or reported as down") }
+        if self.isController { result.effects.append("it is no longer listed, dialled, or reported as down") }
         if self.needsRotation {
             result.effects.append("the cluster secret is replaced, and open invitations for controllers are cancelled")
         }

@@ -44,10 +44,8 @@ final class SessionRouting {
     private var deviceProblem: String = "" {
         didSet { if self.deviceProblem != oldValue { self.table.nodes?.setProblem(self.deviceProblem, of: self.client) } }
     }
-    private var isWithoutPackets: Bool = false {
-        didSet {
-            if self.isWithoutPackets != oldValue { self.table.nodes?.set(isWithoutPackets: self.isWithoutPackets, self.client) }
-        }
+    private var moving: MoveReview.Client? {
+        didSet { if self.moving != oldValue { self.table.nodes?.set(self.moving, ofMoving: self.client) } }
     }
     /// The only source that the client's packets may have; nil if it may send none.
     private(set) var nodeAddress: NodeAddress?
@@ -73,6 +71,15 @@ final class SessionRouting {
     func setHoldsName(_ holdsName: Bool) {
         self.holdsName = holdsName
         self.applyRules()
+    }
+
+    private var observedMove: MoveReview.Client? {
+        guard self.claimed.carriesPackets else { return .withoutNodeNetwork }
+        let isOnTrial: Bool = (self.access.enrolment.records.move(of: self.client)?.phase ?? .moved) != .moved
+        guard isOnTrial, let address = self.claimed.device?.address, address == self.nodeAddress,
+            self.table.nodes?.hasNodeAddress(self.client) ?? false
+        else { return nil }
+        return self.claimed.isOrdinaryNode ? .withNodeAddress : .worker
     }
 
     func setLinked(_ isLinked: Bool) {
@@ -126,7 +133,7 @@ final class SessionRouting {
         allowed.locator = self.details.place.flatMap { self.paths?.locator(seenAt: self.details.source, place: $0) }
         allowed.isOrdinaryNode = allowed.isNode && self.details.place?.nodeIP != nil
         if self.nodeAddress != nil, !allowed.isOrdinaryNode { allowed.sharedAddresses = self.sharedAddresses }
-        self.isWithoutPackets = allowed.isNode && !self.claimed.carriesPackets && self.isLinked && self.details.place != nil
+        self.moving = allowed.isNode && self.isLinked && self.details.place != nil ? self.observedMove : nil
         self.table.nodes?.set(programs: allowed.isOrdinaryNode ? self.claimed.device?.programs : nil, of: self.client)
         self.deviceProblem = allowed.carriesPackets ? self.claimed.device?.problem ?? "" : ""
         if let first = refused.first, refused != self.refused { self.table.noteRefusal(first, of: self.client) }

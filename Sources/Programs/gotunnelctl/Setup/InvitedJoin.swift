@@ -79,7 +79,10 @@ final class InvitedJoin: Admission {
         let outbound: EnrolmentClient? = request.listen == nil ? nil : try existing.enrolmentClient(proxy: settings, listen: nil)
         let further: [PeerAddress] = furtherAddresses
         let current: Token? = existing.role == .client ? existing.secret.flatMap { try? Token($0) } : nil
-        return { [invitation, request, proxy] token, applicant in
+        let isNode: Bool = existing.machine.isKubernetesNode
+        return { [invitation, request, proxy] token, stated in
+            var applicant: Applicant = stated
+            applicant.isNode = isNode
             func send(by client: EnrolmentClient) async throws -> (JoinAnswer, ProxyURL?) {
                 let answer: JoinAnswer = try await client.join(
                     invitation, name: request.name, credential: token, keeping: current, as: applicant, further: further)

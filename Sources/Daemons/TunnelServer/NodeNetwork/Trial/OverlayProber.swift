@@ -42,11 +42,16 @@ struct OverlayProber: Sendable {
         }
         results += offline.map { .omitted(name: $0, reason: "they take no packets at present") }
         let verdict: WayBackVerdict? = await wayBack
-        for node in verdict?.nodes ?? [] where !node.isCutOff {
-            let reason: String = node.outcomes.isEmpty ? Self.noTime : "they run no gotunnel, and answer no controller"
-            results.append(node.hasWay ? .passed : .omitted(name: node.name, reason: reason))
+        results += (verdict?.nodes ?? []).filter { !$0.isCutOff }.map { .omitted(name: $0.name, reason: Self.omission(of: $0)) }
+        if !results.isEmpty, self.shared.nodeDevice?.assignment?.isDualStack ?? false {
+            results.append(.omitted(name: "IPv6 overlays", reason: "only IPv4 is tried"))
         }
         return Self.trial(from: results, cutOffNodes: verdict?.refusal)
+    }
+
+    private static func omission(of node: WayBackVerdict.Node) -> String {
+        if node.hasWay { return "they run no gotunnel, so only their route to the workers was tried" }
+        return node.outcomes.isEmpty ? Self.noTime : "they run no gotunnel, and answer no controller"
     }
 
     /// Nil if there is no Node without a daemon.
@@ -57,6 +62,11 @@ struct OverlayProber: Sendable {
         var nodes: [WayBackVerdict.Node] = WayBack(shared: self.shared).nodes.filter { $0.value != own }
             .sorted { $0.value < $1.value }.map { WayBackVerdict.Node(name: $0.value, address: $0.key) }
         guard !nodes.isEmpty else { return nil }
+        for index in nodes.indices {
+            let name: String = nodes[index].name
+            nodes[index].isControlPlane = self.shared.routing.watcher?.withView { $0.node(named: name)?.isControlPlane } ?? false
+            nodes[index].isEnrolled = self.shared.enrolment.worker(name) != nil
+        }
         // At another site, a Node may have its way through another controller.
         let peers: [String] = self.shared.directory.otherServers.filter { $0.member.state == .alive }.map(\.member.name)
         for controllers in [[self.shared.name], peers] {

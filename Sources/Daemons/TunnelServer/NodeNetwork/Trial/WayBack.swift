@@ -59,6 +59,8 @@ struct WayBackVerdict {
     struct Node: Equatable {
         let name: String
         let address: NodeAddress
+        var isControlPlane: Bool = false
+        var isEnrolled: Bool = false
         /// One for each controller that has tried it. A `reason` is the InternalIP of one that could be its router.
         var outcomes: [Probe.Outcome] = []
 
@@ -75,9 +77,17 @@ struct WayBackVerdict {
         guard let first = cutOff.first else { return nil }
         let names: String = PrintableText.list(cutOff.map(\.name), limit: 5)
         let router: IPAddress? = first.outcomes.compactMap { $0.reason.flatMap { IPAddress($0) } }.first
-        let route: String = router.map { "; or run ip route add \(self.range) via \($0) on it" } ?? ""
-        return "these Nodes have no way to the workers, and would send their pods' answers to the default route, unencrypted: "
-            + "\(names). Join each, as with gotunnelctl invite \(first.name) --node-ip \(first.address)\(route); or do without it: "
-            + "add kubernetes: {isolated_nodes: [\(first.name)]} with gotunnelctl settings edit"
+        let route: String =
+            router.map {
+                "; or run ip route add \(self.range) via \($0) on it, and let its firewall admit TCP 10250 from that range"
+            } ?? ""
+        let problem =
+            "these Nodes have no way to the workers, and would send their pods' answers to the default route, unencrypted"
+        guard !first.isControlPlane else {
+            return "\(problem): \(names). Join \(first.name) with gotunnelctl invite \(first.name) --controller\(route)"
+        }
+        let invite: String = "gotunnelctl invite \(first.name)\(first.isEnrolled ? " --replace" : "") --node-ip \(first.address)"
+        return "\(problem): \(names). Join each, as with \(invite)\(route); or do without it: run gotunnelctl settings edit, "
+            + "and add isolated_nodes: [\(first.name)] under kubernetes"
     }
 }
