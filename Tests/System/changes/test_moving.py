@@ -129,7 +129,7 @@ def test_an_ordinary_node_becomes_a_worker_and_an_ordinary_node_again(world):
 
 @pytest.mark.long
 def test_an_ordinary_node_stays_one_if_it_reaches_only_the_controllers_internal_ip(world):
-    cluster = Cluster(world, LAN)
+    cluster = Cluster(world, {name: LAN[name] for name in ("c1", "n1")})
     world.must("c1", "readdress", "--advertise", "203.0.113.11", "--listen", ":17000", "--peer-address", LAN["c1"])
     world["c1"].stop()
     world["c1"].start()

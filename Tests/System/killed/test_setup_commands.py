@@ -7,11 +7,10 @@ import pytest
 from tunnelkit import commands, distribution
 from tunnelkit.namespaces import network_namespace
 
+from changes.test_unfinished import C1, MISTYPED, NEW, files, init, join, small_disk
 from support import ROOT
 
-from .test_unfinished import C1, MISTYPED, NEW, files, init, join, small_disk
-
-pytestmark = [pytest.mark.root, pytest.mark.needs("nft"), pytest.mark.long]
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 
 
 def lay_out(world):

@@ -1,0 +1,1 @@
+"""Setup commands are killed after every step, or run out of disk."""
