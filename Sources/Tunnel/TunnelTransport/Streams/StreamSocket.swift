@@ -269,6 +269,8 @@ package final class StreamSocket: ChannelInboundHandler {
             return
         }
         self.output = .closed
+        // A reset would discard what the kernel has yet to send.
+        if case .socket = self.endpoint { self.context?.channel.setResetsOnClose(false) }
         // If the input has ended, this closes the whole channel and drops pending writes, hence the guard above.
         self.context?.close(mode: .output, promise: nil)
         // A channel created from an inherited descriptor does not know that its input had already ended.
@@ -307,8 +309,6 @@ package final class StreamSocket: ChannelInboundHandler {
         let bytes = self.unreported
         budget.adjust(by: bytes)
         self.onOutlived = { budget.adjust(by: -bytes) }
-        // Send RST if we exit before flushing, so truncated data is not mistaken for EOF.
-        self.context?.channel.setResetsOnClose(true)
         self.mark?.raise()
         self.flush()
         self.abortIfStuck()
@@ -351,16 +351,17 @@ package final class StreamSocket: ChannelInboundHandler {
 
     private func finishIfDrained() {
         guard self.unreported == 0, self.output == .finishing else { return }
-        if self.onOutlived != nil {
-            self.context?.channel.setResetsOnClose(false)
-            self.mark?.lower()
-        }
+        if self.onOutlived != nil { self.mark?.lower() }
         self.finishOutput()
     }
 
     // MARK: What the connection does
 
-    package func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    /// When a process is killed, the kernel closes its sockets. Only the other program's own close may look like the end of the data.
+    package func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        if case .socket = self.endpoint, self.output != .closed { context.channel.setResetsOnClose(true) }
+    }
 
     package func handlerRemoved(context: ChannelHandlerContext) { self.detach() }
 
