@@ -157,6 +157,7 @@ package struct DaemonProgram<Settings: DaemonSettings>: Sendable {
             let watch = self.restartWatch(of: daemon, loaded, configEnvironment, logger)
             let watching: Task<Void, Never> = Task { await watch.run() }
             defer { watching.cancel() }
+            Task { await EarlySignals.deliver() }
             try await group.run()
             watching.cancel()
             await upgrades.finish()

@@ -3,5 +3,5 @@ import DaemonCommands
 
 @main
 enum Main {
-    static func main() async { await GotunnelClientCommand.main() }
+    static func main() async { await GotunnelClientCommand.startDaemon() }
 }

@@ -8,8 +8,8 @@ enum Main {
     /// gotunnelctl contains the code of both daemons anyway, so an installation has them as symbolic links to it.
     static func main() async {
         switch CommandLine.arguments.first?.split(separator: "/").last ?? "" {
-        case let name where name.hasPrefix("gotunnel-server"): await GotunnelServerCommand.main()
-        case let name where name.hasPrefix("gotunnel-client"): await GotunnelClientCommand.main()
+        case let name where name.hasPrefix("gotunnel-server"): await GotunnelServerCommand.startDaemon()
+        case let name where name.hasPrefix("gotunnel-client"): await GotunnelClientCommand.startDaemon()
         default: await self.control()
         }
     }

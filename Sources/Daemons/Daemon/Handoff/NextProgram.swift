@@ -47,11 +47,7 @@ struct NextProgram: Sendable {
 
     /// Returns only on failure, with `errno`.
     func execute(environment: [String: String]) -> CInt {
-        // A signal that arrives before the new program installs its handlers must not kill it.
-        for number in [SIGHUP, SIGTERM, SIGINT] { signal(number, SIG_IGN) }
-        var none = sigset_t()
-        sigemptyset(&none)
-        pthread_sigmask(SIG_SETMASK, &none, nil)
+        EarlySignals.hold()
         return Spawn.withVectors([self.setup.program] + self.setup.arguments.dropFirst(), environment) { argv, envp in
             execve(self.setup.program, argv, envp)
             let failure = errno

@@ -128,7 +128,7 @@ final class UpgradeCoordinator: AdminLifecycle {
             let handoff = try await daemon.freeze(listeners: admin.duplicates(), store: store)
             Faults.crash(ifOn: .crashInFreeze)
             switch method {
-            case .exec(let hasHandoff): try self.exec(handoff, isRead: hasHandoff, isEnding: daemon.phase == .ending)
+            case .exec(let hasHandoff): try self.exec(handoff, isRead: hasHandoff, isEnding: { daemon.phase == .ending })
             case .store: try self.storeAndExit(handoff)
             }
         } catch {
@@ -141,7 +141,7 @@ final class UpgradeCoordinator: AdminLifecycle {
     }
 
     /// Does not return unless it fails.
-    private func exec(_ handoff: Handoff, isRead: Bool, isEnding: Bool) throws {
+    private func exec(_ handoff: Handoff, isRead: Bool, isEnding: () -> Bool) throws {
         var environment = self.setup.environment
         // Remove the variables that describe what this process inherited. They would mislead the next program.
         for name in ["LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", "WATCHDOG_PID", "WATCHDOG_USEC", IncomingHandoff.variable] {
@@ -151,7 +151,6 @@ final class UpgradeCoordinator: AdminLifecycle {
             let parts = pair.split(separator: "=", maxSplits: 1)
             environment[String(parts[0])] = parts.count > 1 ? String(parts[1]) : ""
         }
-        environment[Self.endingVariable] = isEnding ? "1" : nil
         // A program that reads no handoff binds its own listeners, so it must inherit nothing.
         if isRead { environment[IncomingHandoff.variable] = "\(handoff.file.descriptor)" } else { OpenDescriptors.closeOnExec() }
         try handoff.file.rewind()
@@ -166,6 +165,7 @@ final class UpgradeCoordinator: AdminLifecycle {
         let kept = handoff.connections + handoff.listeners.map(\.descriptor) + [handoff.file.descriptor]
         for descriptor in kept where isRead { _ = fcntl(descriptor, F_SETFD, 0) }
         Spawn.endRunningPrograms()
+        environment[Self.endingVariable] = isEnding() ? "1" : nil
         let failure = NextProgram(self.setup).execute(environment: environment)
         throw SystemCallFailure("execve \(self.setup.program)", failure)
     }
