@@ -184,10 +184,12 @@ package struct StateFile: Sendable {
     }
 
     /// Whether `path` is on a read-only file system, or would be if it existed.
+    ///
+    /// ext4 stops writing after an error, and its mount may still say `rw`. So this tries a write.
     package static func isReadOnly(_ path: String) -> Bool {
-        var status = statvfs()
-        if statvfs(path, &status) == 0 { return status.f_flag & UInt(ST_RDONLY) != 0 }
-        return errno == ENOENT && parent(of: path) != path && isReadOnly(parent(of: path))
+        let code: CInt = WriteProbe.error(at: path)
+        if code == EROFS || code == EIO { return true }
+        return code == ENOENT && parent(of: path) != path && isReadOnly(parent(of: path))
     }
 
     /// Creates the directory and any missing parents with mode 0700.

@@ -1,4 +1,5 @@
 import Glibc
+import StateFiles
 
 /// The file system of a state directory.
 package struct StateDisk: Sendable {
@@ -14,6 +15,6 @@ package struct StateDisk: Sendable {
     package init?(_ directory: String) {
         var disk = statvfs()
         guard statvfs(directory, &disk) == 0, disk.f_blocks > 0 else { return nil }
-        self.init(freeBytes: Int(clamping: disk.f_bavail &* disk.f_frsize), isReadOnly: disk.f_flag & UInt(ST_RDONLY) != 0)
+        self.init(freeBytes: Int(clamping: disk.f_bavail &* disk.f_frsize), isReadOnly: StateFile.isReadOnly(directory))
     }
 }
