@@ -272,7 +272,7 @@ final class FakeSource: AdminSource {
         try await withServer(limits: limits) { socket, _, _ in
             let held = try (0..<2).map { _ in try RawHTTP.connect(unix: socket) }
             let surplus = try await RawHTTP.unix(socket, "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
-            #expect(surplus.status == 0)
+            #expect(surplus.status == 503)
             for descriptor in held { close(descriptor) }
         }
     }

@@ -73,8 +73,8 @@ package struct AdminServer: Service {
     }
 
     private func serve(_ listener: AdminListener, on group: MultiThreadedEventLoopGroup) async {
-        let http = channel(for: listener)
         let open = ConnectionCount(limit: limits.connections)
+        let http = channel(for: listener, open)
         let waiting = WaitingConnections()
         do {
             let server = try await ServerBootstrap(group: group)
@@ -138,7 +138,7 @@ package struct AdminServer: Service {
         }
     }
 
-    private func channel(for listener: AdminListener) -> HTTP1Channel {
+    private func channel(for listener: AdminListener, _ open: ConnectionCount) -> HTTP1Channel {
         let responder = responder(listener)
         let limits = limits
         let logger = logger
@@ -148,6 +148,13 @@ package struct AdminServer: Service {
             maxHeaderFieldSize: limits.head, maxHeaderListSize: limits.head, maxHeaderFieldCount: 100)
         return HTTP1Channel(
             responder: { request, writer, channel in
+                guard open.serves(channel) else {
+                    let busy = ByteBuffer(string: #"{"error": "the daemon is busy with other callers; try again"}"#)
+                    let head = HTTPResponse(
+                        status: .serviceUnavailable, headerFields: [.contentType: "application/json", .connection: "close"])
+                    try await writer.write(response: head, body: ResponseBody(byteBuffer: busy))
+                    throw ConnectionMustClose()
+                }
                 let context = BasicRequestContext(source: ApplicationRequestContextSource(channel: channel, logger: logger))
                 let response = try await CallerSocket.$current.withValue(CallerSocket(channel: channel)) {
                     try await responder.respond(to: request, context: context)
@@ -162,24 +169,38 @@ package struct AdminServer: Service {
 /// Thrown after a response to close its connection; Hummingbird closes on any error from the responder.
 private struct ConnectionMustClose: Error {}
 
-/// Counts the connections of one listener.
+/// Counts the connections of one listener. As many again as it serves are told that it is busy.
 private final class ConnectionCount: Sendable {
     private let limit: Int
-    private let open = Atomic<Int>(0)
+    private let open = Mutex<(served: Set<ObjectIdentifier>, others: Int)>(([], 0))
+
+    /// For a caller beyond the limit to send its request.
+    private static let refusalTime: TimeAmount = .seconds(2)
 
     init(limit: Int) {
         self.limit = limit
     }
 
-    /// Counts `channel` until it is closed; false at the limit.
+    /// Counts `channel` until it is closed; false if there is no room even to refuse it.
     func admit(_ channel: any Channel) -> Bool {
-        guard open.add(1, ordering: .relaxed).newValue <= limit else {
-            open.subtract(1, ordering: .relaxed)
-            return false
+        let id = ObjectIdentifier(channel)
+        let isAdmitted: Bool = open.withLock { open in
+            if open.served.count < limit { return open.served.insert(id).inserted }
+            guard open.others < limit else { return false }
+            open.others += 1
+            return true
         }
-        channel.closeFuture.whenComplete { _ in self.open.subtract(1, ordering: .relaxed) }
+        guard isAdmitted else { return false }
+        let timer: Scheduled<Void>? =
+            serves(channel) ? nil : channel.eventLoop.scheduleTask(in: Self.refusalTime) { channel.close(promise: nil) }
+        channel.closeFuture.whenComplete { _ in
+            timer?.cancel()
+            self.open.withLock { if $0.served.remove(id) == nil { $0.others -= 1 } }
+        }
         return true
     }
+
+    func serves(_ channel: any Channel) -> Bool { open.withLock { $0.served.contains(ObjectIdentifier(channel)) } }
 }
 
 /// Connections accepted but not yet handled. Tracked here because the inbound stream drops those that arrive while the

@@ -91,7 +91,7 @@ final class RequestDeadlineHandler: ChannelDuplexHandler, RemovableChannelHandle
 
 /// Resource limits of the admin API.
 package struct AdminLimits: Sendable {
-    /// Concurrent connections per listener; further ones are closed.
+    /// Concurrent connections per listener; further ones get the status 503, or are closed.
     package var connections = 64
     /// Maximum request body, in bytes.
     package var body = 64 * 1024
