@@ -165,12 +165,15 @@ package struct Examination: Sendable {
         node.fleet = fleet
         node.egress = egress
         node.mappedPorts = await NeighbourProbe.mappedPorts(of: daemon, bind: "\(settings.exposures.bind)", timeout: self.timeout)
+        findings += TakenPort.findings(among: node.mappedPorts)
         if isUnrouted { return findings + (await node.findings(lacking: "a route to the other controllers")) }
         if daemon.server?.lacksState ?? false { return findings + (await node.findings(lacking: "the cluster's state")) }
         // Where the server's own kubeconfig fails, kubectl would only wait.
         async let hazards: [Finding]? = cluster.nodes.isEmpty ? nil : self.hazards(.server)?.controllerFindings()
         async let kubelets: [Finding]? = self.hazards(.server)?.kubeletFindings(cluster, limit: self.scope.isComplete ? .max : 3)
         findings += await node.findings(cluster: cluster)
+        // A script may run a plain `doctor` before a new Node has its CNI.
+        findings += ClusterDiagnosis.readiness(cluster, as: self.scope.isComplete ? .fault : .warning)
         return findings + (await kubelets ?? []) + (await hazards ?? [])
     }
 

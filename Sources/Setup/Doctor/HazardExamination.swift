@@ -23,16 +23,21 @@ struct HazardExamination: Sendable {
     func controllerFindings() async -> [Finding] {
         guard let mode = self.existing.record?.mode else { return [] }
         // kubectl has timeouts of its own, which are longer.
-        let hazards: [Hazard] = await withTaskGroup(of: [Hazard].self) { tasks in
+        let result: (found: [Hazard], isComplete: Bool)? = await withTaskGroup(of: (found: [Hazard], isComplete: Bool)?.self) {
+            tasks in
             defer { tasks.cancelAll() }
-            tasks.addTask { await ControllerHazards(self.existing, mode: mode).find() }
+            tasks.addTask { await ControllerHazards(self.existing, mode: mode).search() }
             tasks.addTask {
                 await Task.pause(for: self.timeout * 6)
-                return []
+                return nil
             }
-            return await tasks.next() ?? []
+            return await tasks.next() ?? nil
         }
-        return hazards.map { Finding(.kubernetes, $0) }
+        let findings: [Finding] = (result?.found ?? []).map { Finding(.kubernetes, $0) }
+        guard !(result?.isComplete ?? false) else { return findings }
+        let reason: String =
+            result == nil ? "kubectl has not finished in time" : "kubectl has failed, or printed more than 16 MiB"
+        return findings + [Finding(.kubernetes, .skipped, "what a distant Node breaks was not checked: \(reason)")]
     }
 
     /// Has the apiserver itself reach kubelets that have answered this machine.

@@ -130,3 +130,14 @@ def test_a_control_plane_node_of_another_cluster_gets_no_node_network(world, sig
     assert (refused.returncode, "add --no-node-network" in refused.stderr) == (78, True), refused
     assert not w1.configuration.exists()
     w1.set_up("join", invitation, "--no-node-network")
+
+
+def test_a_node_that_is_not_ready_although_its_tunnel_works(world):
+    world.host("c1", "203.0.113.11")
+    world.site("router", "198.51.100.11", w1="192.168.1.11")
+    world.init("c1")
+    world.join("w1")
+    node = kubeapi.node("w1", world.node("w1"))
+    node["status"]["conditions"] = [{"type": "Ready", "status": "False", "message": "container runtime is down"}]
+    world.put(kubeapi.NODES, node)
+    wait_for("nodes says so", lambda: "NotReady: container runtime is down" in str(world["c1"].ctl("nodes", "w1")))

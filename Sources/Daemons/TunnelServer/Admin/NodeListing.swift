@@ -20,6 +20,8 @@ struct NodeListing {
     /// The InternalIPs of the clients whose Nodes have no node address.
     var ordinary: [String: String] = [:]
     var others: [OtherNode] = []
+    /// Why Kubernetes does not count a Node as Ready, by its name.
+    var unreadiness: (String) -> String? = { _ in nil }
     /// The rows of the node network, and of the workers that this server dials.
     var routes: [RouteRow] = []
     var exposures: [ExposureRow] = []
@@ -32,8 +34,16 @@ struct NodeListing {
         let daemons: [NodeRow] =
             controllers.sorted { $0.name < $1.name }
             + self.workers.map { self.row(of: $0, problems: problems, exposures: exposures[$0.name] ?? []) }
-        return daemons.map(Self.judgingVersion)
-            + self.others.sorted { $0.name < $1.name }.map { Self.row(of: $0, problems: problems) }
+        let others: [NodeRow] = self.others.sorted { $0.name < $1.name }.map { Self.row(of: $0, problems: problems) }
+        return (daemons.map(Self.judgingVersion) + others).map(self.judgingReadiness)
+    }
+
+    /// A machine that is offline explains its Node.
+    private func judgingReadiness(of machine: NodeRow) -> NodeRow {
+        guard machine.state != .offline, let reason = self.unreadiness(machine.name) else { return machine }
+        var row: NodeRow = machine
+        row.findings.append(Self.finding("its Node is NotReady: \(PrintableText.clean(reason, limit: 200))"))
+        return row
     }
 
     /// A version that is refused explains whatever else is wrong, so it comes first.

@@ -72,6 +72,7 @@ struct ServerAdmin: AdminSource {
         listing.workers = await self.server.fleet.page(ListQuery()).rows
         listing.dialled = Set(listing.workers.map(\.name).filter { self.shared.enrolment.worker($0)?.place.dial != nil })
         listing.ordinary = self.ordinaryAddresses
+        listing.unreadiness = { name in self.shared.routing.watcher?.withView { $0.node(named: name)?.unreadiness } }
         let offline: Set<String> = await self.server.fleet.offlineWorkers()
         listing.routes = try await self.server.nodeNetwork.rows(offline: offline) + self.dialledRoutes()
         listing.exposures = try await self.exposures()

@@ -45,6 +45,8 @@ package struct Node: Sendable, Equatable {
     package var calicoAddress: IPAddress?
     package var internalIPv6: IPAddress?
     package var distribution: Distribution?
+    /// Why Kubernetes does not count it as Ready; nil if it does, or has not said. The text is the kubelet's.
+    package var unreadiness: String?
 
     package static let flannelAnnotation = "flannel.alpha.coreos.com/public-ip"
     package static let flannelIPv6Annotation = "flannel.alpha.coreos.com/public-ipv6"
@@ -100,7 +102,9 @@ extension Node: APIObject {
             var address: String
         }
         struct Info: Decodable { var kubeletVersion: String? }
+        struct Condition: Decodable { var type, status, reason, message: String? }
         struct Status: Decodable {
+            var conditions: [Condition]?
             var addresses: [Address]?
             var nodeInfo: Info?
             var daemonEndpoints: [String: [String: Int]]?
@@ -126,6 +130,9 @@ extension Node: APIObject {
             podCIDRs: (document.spec?.podCIDRs ?? []).compactMap { CIDR($0) }, addresses: addresses,
             kubeletPort: port > 0 ? port : Self.defaultKubeletPort, site: document.metadata.labels?[Self.siteLabel] ?? "")
         self.distribution = Distribution(signs: [document.status?.nodeInfo?.kubeletVersion ?? ""])
+        if let ready = document.status?.conditions?.first(where: { $0.type == "Ready" }), ready.status != "True" {
+            self.unreadiness = String((ready.message ?? ready.reason ?? "no reason is given").unicodeScalars.prefix(200))
+        }
         self.flannelAddress = document.metadata.annotations?[Self.flannelAnnotation].flatMap { IPAddress($0) }
         self.flannelIPv6Address = document.metadata.annotations?[Self.flannelIPv6Annotation].flatMap { IPAddress($0) }
         self.calicoAddress = document.metadata.annotations?[Self.calicoAnnotation].flatMap {

@@ -10,6 +10,20 @@ enum ClusterDiagnosis {
         return [Self.access(access)] + Self.kubelets(facts, daemon, besides: facts.isDirect ? unreached : [])
     }
 
+    /// The Nodes whose kubelet answers, and that are NotReady all the same. For the others, their silence is the finding.
+    static func readiness(_ facts: ClusterFacts, as status: Finding.Status) -> [Finding] {
+        let answering = Set<String>(facts.kubelets.compactMap { if case .connected? = $0.outcome { $0.node } else { nil } })
+        return facts.nodes.filter { answering.contains($0.name) }.compactMap { node in
+            node.unreadiness.map {
+                Finding(
+                    .kubernetes, status, about: node.name, "its kubelet answers, but its Node is NotReady: \($0)",
+                    remedy:
+                        "look at its container runtime, its CNI and journalctl -u kubelet; see kubectl describe node \(node.name)"
+                )
+            }
+        }.limited()
+    }
+
     private static func access(_ access: ClusterFacts.Access) -> Finding {
         switch access {
         case .nodes(let nodes): return Finding(.kubernetes, .ok, "the kubeconfig works, \(counted(nodes.count, "Node"))")

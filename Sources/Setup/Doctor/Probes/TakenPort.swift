@@ -1,14 +1,17 @@
 import Addresses
 import NIOCore
 import Netlink
+import Provisioning
 import TunnelTransport
 
-/// A link port whose connections this machine's own DNAT sends elsewhere, as k3s does with 443 for Traefik. Binding it succeeds.
+/// A link port or a mapped one whose connections this machine's own DNAT sends elsewhere, as k3s does with 443 for Traefik. Binding it succeeds.
 package struct TakenPort: Sendable {
     private let dialled: HostPort
     private let reached: HostPort
 
     private static let addressLimit = 8
+    /// The lowest are tried, and an ingress takes low ones.
+    private static let mappedPortLimit: Int = 32
 
     /// Dials the listener at this machine's own addresses, and asks conntrack where that has led. Only root gets an answer.
     /// - Parameter advertised: if this machine has any of these, only they are tried.
@@ -29,10 +32,23 @@ package struct TakenPort: Sendable {
         return nil
     }
 
-    package var message: String {
-        "a DNAT rule of this machine sends \(self.dialled) to \(self.reached), as for an ingress such as k3s's Traefik, "
-            + "so links do not reach the server there"
+    static func findings(among ports: [PlainFirewall.MappedPort]) -> [Finding] {
+        ports.filter { $0.transport == .tcp }.prefix(Self.mappedPortLimit).compactMap { port in
+            guard let address = port.address ?? IPAddress("0.0.0.0"),
+                let listener = HostPort(host: .address(address), port: port.number),
+                let taken = TakenPort(listener: listener, advertised: [])
+            else { return nil }
+            return Finding(
+                .port, .fault, about: "mapped port \(port.number)", "\(taken.cause), so its callers do not reach the worker",
+                remedy: "free that port, or map another")
+        }
     }
+
+    private var cause: String {
+        "a DNAT rule of this machine sends \(self.dialled) to \(self.reached), as for an ingress such as k3s's Traefik"
+    }
+
+    package var message: String { "\(self.cause), so links do not reach the server there" }
 
     package var remedy: String { "free that port, or choose another with gotunnelctl readdress --advertise ADDRESS:PORT" }
 

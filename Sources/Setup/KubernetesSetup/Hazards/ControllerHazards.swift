@@ -19,16 +19,22 @@ package struct ControllerHazards: Sendable {
         self.nodeCIDR = mode.nodeNetwork?.cidr.flatMap { CIDR($0) } ?? NodeNetworkSettings.defaultCIDR
     }
 
-    package func find() async -> [Hazard] {
-        guard self.mode.nodeNetwork != nil else { return [] }
-        guard let cluster = try? ClusterAccess(self.machine, apiserver: self.mode.apiserver) else { return self.proxies }
-        async let listedNodes = try? cluster.kubectl.get(KubernetesObject.List.self, "nodes")
-        let daemonSets: [Workload] = (try? await cluster.kubectl.daemonSets()) ?? []
-        let nodes: [KubernetesObject] = await listedNodes?.items ?? []
+    package func find() async -> [Hazard] { await self.search().found }
+
+    /// `isComplete` is false if kubectl has failed to list the Nodes or the DaemonSets.
+    package func search() async -> (found: [Hazard], isComplete: Bool) {
+        guard self.mode.nodeNetwork != nil else { return ([], true) }
+        guard let cluster = try? ClusterAccess(self.machine, apiserver: self.mode.apiserver) else { return (self.proxies, true) }
+        async let listedNodes: [KubernetesObject]? =
+            try? (await cluster.kubectl.get(KubernetesObject.List.self, "nodes")?.items ?? [])
+        let listedSets: [Workload]? = try? await cluster.kubectl.daemonSets()
+        let daemonSets: [Workload] = listedSets ?? []
+        let nodes: [KubernetesObject] = await listedNodes ?? []
         async let announcements: [Hazard] = self.announcements(by: daemonSets, on: nodes, cluster.kubectl)
         let cni: CNI? = try? await CNISteps(kubectl: cluster.kubectl).recognise(among: daemonSets).cni
-        return await self.proxies + self.refused((cni?.neededPorts ?? []) + Self.registryMirrors(on: nodes))
-            + announcements
+        let refused: [Hazard] = await self.refused((cni?.neededPorts ?? []) + Self.registryMirrors(on: nodes))
+        let hasNodes: Bool = await listedNodes != nil
+        return (await self.proxies + refused + announcements, hasNodes && listedSets != nil)
     }
 
     /// With the egress selector, the apiserver asks for kubelets by name, and `EgressSteps` warns of that.
