@@ -143,6 +143,8 @@ package struct ExposureRecord: Equatable, Sendable {
     package var port: Port
     /// The health of its target, as reported by the client.
     package var isHealthy: Bool
+    /// See `ExposureDeclaration`.
+    package var staysOpen: Bool = false
     /// Only a fixed port has other options than the default.
     package var listener: ListenerOptions
 
@@ -153,9 +155,11 @@ package struct ExposureRecord: Equatable, Sendable {
         self.isHealthy = isHealthy
     }
 
+    package var isOpen: Bool { self.isHealthy || self.staysOpen }
+
     fileprivate func write(into buffer: inout ByteBuffer) {
         buffer.writePackedName(self.name)
-        buffer.writeInteger(UInt8(self.isHealthy ? 1 : 0))
+        buffer.writeInteger(UInt8(flags: self.isHealthy, self.staysOpen))
         switch self.port {
         case .none: buffer.writeInteger(UInt8(0))
         case .fixed(let port, let claimedAt):
@@ -169,7 +173,9 @@ package struct ExposureRecord: Equatable, Sendable {
 
     fileprivate init(reading buffer: inout ByteBuffer) throws(WireError) {
         self.name = try buffer.readPackedName("exposure")
-        self.isHealthy = try buffer.readWire(UInt8.self, "health") & 1 != 0
+        let health: UInt8 = try buffer.readWire(UInt8.self, "health")
+        self.isHealthy = health & 1 != 0
+        self.staysOpen = health & 2 != 0
         self.listener = ListenerOptions()
         let kind = try buffer.readWire(UInt8.self, "kind of port")
         switch kind {

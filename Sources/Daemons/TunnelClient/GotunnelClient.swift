@@ -71,7 +71,7 @@ package final class GotunnelClient: Service {
         let budget = MemoryBudget(limit: settings.memoryBudget)
         let metrics = TransportMetrics()
         let exposures = ExposureRegistry(logger: logger)
-        exposures.apply(settings.exposures)
+        exposures.apply(settings.exposures, withdrawingFailed: settings.withdrawsFailedExposures)
         let counts = LinkCounts()
         let pods = settings.kubernetes?.hasPodNetwork == true ? PodInterception(node: settings.name, logger: logger) : nil
         let proof = try ClientCredentials.Proof(settings, configEnvironment)
@@ -293,7 +293,7 @@ package final class GotunnelClient: Service {
         self.settings.withLock { $0 = settings }
         self.proof.withLock { $0 = proof }
         proof.applyToFronts()
-        self.exposures.apply(settings.exposures)
+        self.exposures.apply(settings.exposures, withdrawingFailed: settings.withdrawsFailedExposures)
         self.nodeDevice?.set(interfaceRoles: settings.kubernetes?.nodeNetwork.interfaceRoles ?? [:])
         self.prefetchTargets()
         self.budget.setLimit(settings.memoryBudget)

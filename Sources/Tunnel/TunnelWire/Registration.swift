@@ -7,6 +7,8 @@ package struct ExposureDeclaration: Equatable, Sendable {
     package var mappedPort: UInt16?
     /// The result of the client's health check of the target.
     package var isHealthy: Bool
+    /// Whether its port stays open although that check has failed.
+    package var staysOpen: Bool = false
     /// The servers choose the mapped port; `mappedPort` is then nil.
     package var wantsPort: Bool
     /// A dynamic port always has the default.
@@ -21,6 +23,8 @@ package struct ExposureDeclaration: Equatable, Sendable {
         self.wantsPort = wantsPort && mappedPort == nil && listener.isDefault
         self.listener = listener
     }
+
+    package var isOpen: Bool { self.isHealthy || self.staysOpen }
 
     /// The fixed port that it asks for.
     package var listenPort: ListenPort? { self.mappedPort.map { ListenPort($0, isUDP: self.listener.isUDP) } }
@@ -48,7 +52,7 @@ package struct Register: WirePayload, Equatable {
             buffer.writeWireName(exposure.name)
             let hasOptions = !exposure.listener.isDefault
             buffer.writeInteger(hasOptions ? 0 : exposure.mappedPort ?? 0)
-            buffer.writeInteger(UInt8(exposure.isHealthy ? 1 : 0) | UInt8(exposure.wantsPort ? 2 : 0) | UInt8(hasOptions ? 4 : 0))
+            buffer.writeInteger(UInt8(flags: exposure.isHealthy, exposure.wantsPort, hasOptions, exposure.staysOpen))
         }
         for exposure in self.exposures where !exposure.listener.isDefault {
             buffer.writeInteger(exposure.mappedPort ?? 0)
@@ -68,6 +72,7 @@ package struct Register: WirePayload, Equatable {
             self.exposures.append(
                 ExposureDeclaration(
                     name: name, mappedPort: port == 0 ? nil : port, isHealthy: flags & 1 != 0, wantsPort: flags & 2 != 0))
+            self.exposures[index].staysOpen = flags & 8 != 0
             if flags & 4 != 0 { withOptions.append(index) }
         }
         for index in withOptions {
@@ -76,6 +81,7 @@ package struct Register: WirePayload, Equatable {
             self.exposures[index] = ExposureDeclaration(
                 name: exposure.name, mappedPort: port == 0 ? nil : port, isHealthy: exposure.isHealthy,
                 listener: try ListenerOptions(reading: &buffer))
+            self.exposures[index].staysOpen = exposure.staysOpen
         }
     }
 

@@ -180,6 +180,7 @@ struct ClientDecoder {
                 "write heartbeat_timeout: \(DurationText.format(interval * 4))")
         }
         settings.healthCheckInterval = healthCheckInterval() ?? settings.healthCheckInterval
+        settings.withdrawsFailedExposures = section.has("health_check_interval")
     }
 
     /// Zero turns the checks off, except in a file of the original gotunnel, where it means the default.

@@ -28,6 +28,7 @@ extension ClientSettings: KeyedSettings {
             Key("heartbeat_interval", \.heartbeatInterval, .restart),
             Key("heartbeat_timeout", \.heartbeatTimeout, .restart),
             Key("health_check_interval", \.healthCheckInterval, .live),
+            Key("health_check_interval", \.withdrawsFailedExposures, .live),
             Key("server_name", \.serverName, .live),
             Key("server_pins", \.serverPins, .restart),
             Key("tls.cluster", in: \.tls, \.rules.clusters, withSameCA),

@@ -43,6 +43,8 @@ package struct ClientSettings: Sendable, Equatable {
     package var heartbeatTimeout = Duration.seconds(4)
     /// How often the targets of exposures are checked; zero disables checks. Default 10 s.
     package var healthCheckInterval = Duration.seconds(10)
+    /// Only a check that the operator has asked for closes a port, because a target may listen on demand.
+    package var withdrawsFailedExposures: Bool = false
     /// When not empty, only servers with one of these certificates are trusted.
     package var serverPins: [CertificatePin] = []
     /// A certificate instead of a token.

@@ -75,7 +75,7 @@ package enum ConfigExamples {
             - {name: ssh, target: "127.0.0.1:22", remote_port: 20022}
             # - {name: app, target: "unix:/run/app/http.sock", remote_port: 20080, bind: "0.0.0.0", proxy_protocol: v2}
             # - {name: rtp, target: "127.0.0.1:3000-3009", remote_port: "20500-20509", protocol: udp}
-          health_check_interval: 10s           # an exposure whose target is down is withdrawn until it is back
+          health_check_interval: 10s           # with this key, an exposure whose target is down is withdrawn
 
           # server_pins: []                    # SHA-256 of the servers' certificates: no other server is trusted
           # tls: {certificate: /etc/gotunnel/client.crt, key: /etc/gotunnel/client.key, ca: /etc/gotunnel/ca.crt}

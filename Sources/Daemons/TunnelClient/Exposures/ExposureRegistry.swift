@@ -77,6 +77,7 @@ final class ExposureRegistry: Sendable {
     private struct State {
         var entries: [String: Entry] = [:]
         var version: UInt64 = 0
+        var withdraws: Bool = true
     }
 
     private let state = Mutex(State())
@@ -89,9 +90,13 @@ final class ExposureRegistry: Sendable {
         self.state.withLock { state in state.entries.values.sorted { $0.settings.name < $1.settings.name } }
     }
 
+    /// Whether a failed check closes an exposure, or only reports it.
+    private var withdraws: Bool { self.state.withLock { $0.withdraws } }
+
     /// Replaces the set of exposures. Unchanged ones keep their state.
-    func apply(_ exposures: [ExposureSettings]) {
+    func apply(_ exposures: [ExposureSettings], withdrawingFailed withdraws: Bool = true) {
         self.state.withLock { state in
+            state.withdraws = withdraws
             var entries: [String: Entry] = [:]
             for exposure in exposures {
                 let old = state.entries[exposure.name]
@@ -108,11 +113,13 @@ final class ExposureRegistry: Sendable {
             state.version += 1
             return state.version
         }
-        let declarations = self.entries.map { entry in
-            ExposureDeclaration(
+        let declarations = self.entries.map { entry -> ExposureDeclaration in
+            var declaration = ExposureDeclaration(
                 name: entry.settings.name,
                 mappedPort: entry.settings.remotePort.flatMap { $0 == 0 ? nil : UInt16(exactly: $0) },
                 isHealthy: entry.health.isHealthy, wantsPort: entry.settings.remotePort == 0, listener: entry.listener)
+            declaration.staysOpen = !entry.health.isHealthy && !self.withdraws
+            return declaration
         }
         return Register(version: version, exposures: declarations)
     }
@@ -167,7 +174,7 @@ final class ExposureRegistry: Sendable {
             throw Refusal(.unknownDestination, "client \(client) has no exposure \(exposure)")
         }
         if let refusal = entry.settings.portProtocol.refusal(of: open) { throw refusal }
-        guard entry.health.isHealthy else {
+        guard entry.health.isHealthy || !self.withdraws else {
             throw Refusal(.unhealthy, "exposure \(exposure): \(entry.health.reason ?? "its target is down")")
         }
         return entry.target.forStream(open)
@@ -238,7 +245,7 @@ final class ExposureRegistry: Sendable {
             self.logger.notice("exposure target is back", metadata: metadata)
         } else {
             self.logger.warning(
-                "exposure target is down; the exposure is withdrawn",
+                self.withdraws ? "exposure target is down; the exposure is withdrawn" : "exposure target is down",
                 metadata: .event(.exposureWithdrawn).merging(metadata) { $1 })
         }
         return true

@@ -41,9 +41,10 @@ struct FrozenClient: Codable, Sendable {
         var claimedAt: UInt64?
         /// With options, the port is here instead of in `mappedPort`.
         var listener: Listener?
+        var staysOpen: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case name, mappedPort, isHealthy, wantsPort, claimedAt, listener
+            case name, mappedPort, isHealthy, wantsPort, claimedAt, listener, staysOpen
         }
     }
 
@@ -87,16 +88,18 @@ extension FrozenClient.Exposure {
     init(_ declaration: ExposureDeclaration, claimedAt: UInt64? = nil) {
         self.init(
             name: declaration.name, mappedPort: declaration.mappedPort, isHealthy: declaration.isHealthy,
-            wantsPort: declaration.wantsPort, claimedAt: claimedAt)
+            wantsPort: declaration.wantsPort, claimedAt: claimedAt, staysOpen: declaration.staysOpen ? true : nil)
         guard case let options = declaration.listener, !options.isDefault else { return }
         self.mappedPort = nil
         self.listener = FrozenClient.Listener(port: declaration.mappedPort, isUDP: options.isUDP, bind: options.bind)
     }
 
     var declaration: ExposureDeclaration {
-        ExposureDeclaration(
+        var declaration = ExposureDeclaration(
             name: self.name, mappedPort: self.mappedPort ?? self.listener?.port, isHealthy: self.isHealthy,
             wantsPort: self.wantsPort, listener: ListenerOptions(isUDP: self.listener?.isUDP ?? false, bind: self.listener?.bind))
+        declaration.staysOpen = self.staysOpen ?? false
+        return declaration
     }
 }
 

@@ -23,7 +23,7 @@ struct PortTable: Sendable {
         var holder: PortHolder
         /// Milliseconds since 1970.
         var claimedAt: UInt64
-        var isHealthy: Bool
+        var isOpen: Bool
         var bind: String?
 
         /// The oldest claim wins; ties are broken by client name.
@@ -103,11 +103,11 @@ struct PortTable: Sendable {
         self.reservations.active(of: holder.client).map(\.port).first { self.carriedHolder(of: $0) == holder }?.number
     }
 
-    /// Whether to listen: not while every registration of the exposure reports its target down. With no registration at all,
+    /// Whether to listen: not while every registration of the exposure has withdrawn it. With no registration at all,
     /// connections are accepted and wait for the client.
     func isWanted(_ port: ListenPort) -> Bool {
         guard let holder = self.holder(of: port) else { return false }
-        var health = self.claims[port]?.values.filter { $0.holder == holder }.map(\.isHealthy) ?? []
+        var health = self.claims[port]?.values.filter { $0.holder == holder }.map(\.isOpen) ?? []
         if self.assigned[port] != nil, let said = self.assignedHealth[holder] { health += said.values }
         return health.isEmpty || health.contains(true)
     }
@@ -161,11 +161,11 @@ struct PortTable: Sendable {
             let holder = PortHolder(client: source.client, exposure: exposure.name)
             switch exposure.port {
             case .none: break
-            case .assigned: health[holder] = exposure.isHealthy
+            case .assigned: health[holder] = exposure.isOpen
             case .fixed(let number, let claimedAt):
                 let port = ListenPort(number, isUDP: exposure.listener.isUDP)
                 let claim = Claim(
-                    holder: holder, claimedAt: claimedAt, isHealthy: exposure.isHealthy, bind: exposure.listener.bind)
+                    holder: holder, claimedAt: claimedAt, isOpen: exposure.isOpen, bind: exposure.listener.bind)
                 if claims[port].map(claim.precedes) ?? true { claims[port] = claim }
                 // A dynamic port that it had before would lead to it by TCP, at the default address.
                 if !exposure.listener.isDefault { health[holder] = false }

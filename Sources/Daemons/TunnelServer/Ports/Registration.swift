@@ -24,7 +24,7 @@ final class Registration {
         var request: UInt64?
 
         /// Whether a connection to it would reach the client.
-        var isServed: Bool { self.problem == nil && self.declaration.isHealthy }
+        var isServed: Bool { self.problem == nil && self.declaration.isOpen }
     }
 
     struct Client {
@@ -221,11 +221,13 @@ final class Registration {
     }
 
     func publish() {
-        let exposures = self.entries.filter(\.isPublished).map { entry in
-            ExposureRecord(
-                name: entry.declaration.name, port: entry.recordedPort,
-                isHealthy: entry.declaration.isHealthy && (entry.problem == nil || entry.request != nil),
+        let exposures = self.entries.filter(\.isPublished).map { entry -> ExposureRecord in
+            let isGranted: Bool = entry.problem == nil || entry.request != nil
+            var record = ExposureRecord(
+                name: entry.declaration.name, port: entry.recordedPort, isHealthy: entry.declaration.isHealthy && isGranted,
                 listener: entry.declaration.listener)
+            record.staysOpen = entry.declaration.staysOpen && isGranted
+            return record
         }
         self.directory.publish(
             client: self.client,
@@ -295,7 +297,7 @@ final class Registration {
 
     /// Why an exposure is not active on this server.
     func problem(of entry: Entry) -> String? {
-        entry.problem ?? (entry.declaration.isHealthy ? entry.port.flatMap { self.ports.problem(with: $0) } : nil)
+        entry.problem ?? (entry.declaration.isOpen ? entry.port.flatMap { self.ports.problem(with: $0) } : nil)
     }
 }
 

@@ -1,0 +1,103 @@
+"""Under default settings, nothing looks complete or healthy that is not, and nothing that works is closed."""
+
+import os
+import signal
+import socket
+import time
+from pathlib import Path
+
+import pytest
+from tunnelkit.commands import TIMEOUT, attempt, run, wait_for
+from tunnelkit.network import LOOPBACK, free_ports
+
+from support.enrolled import LoopbackCluster
+
+
+@pytest.fixture
+def pair(directory, programs, children):
+    site = LoopbackCluster(directory, programs, children)
+    site.controller("c1")
+    return site
+
+
+def accept_caller(listener):
+    """A health check sends nothing."""
+    listener.settimeout(TIMEOUT)
+    while not (connection := listener.accept()[0]).recv(1):
+        connection.close()
+    connection.settimeout(TIMEOUT)
+    return connection
+
+
+@pytest.mark.parametrize("killed", ["w1", "c1"])
+def test_a_killed_daemon_resets_both_ends_of_a_stream(pair, killed):
+    worker, (port,) = pair.worker("w1"), free_ports(1)
+    with socket.create_server((LOOPBACK, 0)) as listener:
+        pair.run(pair.controllers[0], "service", "add", "dump", listener.getsockname()[1])
+        wait_for("the service is offered", lambda: "dump" in worker.status()["services"])
+        pair.run(worker, "forward", port, "dump")
+        with socket.create_connection((LOOPBACK, port), TIMEOUT) as caller:
+            caller.sendall(b"?")
+            with accept_caller(listener) as target:
+                target.sendall(b"half")
+                assert caller.recv(4) == b"half"
+                pair.children.kill(killed)
+                with pytest.raises(ConnectionResetError):
+                    (caller if killed == "w1" else target).recv(1)
+
+
+def test_the_default_check_reports_a_target_that_listens_on_demand_and_keeps_its_port(pair):
+    c1, (target,) = pair.controllers[0], free_ports(1)
+    worker = pair.worker("w1")
+    pair.run(worker, "expose", target, "--port", 0)
+    (row,) = wait_for("it is reported", lambda: [row for row in c1.ctl("exposures") if not row["healthy"]], 60)
+    c1.ctl("upgrade")
+    with socket.create_server((LOOPBACK, target)) as listener, socket.create_connection((LOOPBACK, row["port"])) as caller:
+        caller.sendall(b"?")
+        accept_caller(listener).close()
+
+    worker.drop_in("health_check_interval: 100ms", "checked")
+    pair.run(worker, "reload")
+    wait_for("a written check closes it", lambda: not run("ss", "-Hltn", "sport", "=", row["port"]))
+
+
+def signal_while_the_new_program_starts(site, number):
+    process = site.children.process("c1")
+    site.children.start("upgrade", site.controllers[0].command("upgrade"), may_end=True)
+    deadline = time.monotonic() + TIMEOUT
+    while b"GOTUNNEL_HANDOFF" not in Path(f"/proc/{process.pid}/environ").read_bytes():
+        assert time.monotonic() < deadline, "the new program has not started"
+    os.kill(process.pid, number)
+
+
+def test_a_stop_signal_during_an_upgrade(pair):
+    pair.children.may_end("c1")
+    signal_while_the_new_program_starts(pair, signal.SIGTERM)
+    assert pair.children.process("c1").wait(TIMEOUT) == 0
+
+
+def test_a_reload_signal_during_an_upgrade(pair):
+    signal_while_the_new_program_starts(pair, signal.SIGHUP)
+    pair.controllers[0].wait("it reloads", lambda: "configuration reloaded" in pair.children.log_path("c1").read_text())
+
+
+@pytest.mark.root
+@pytest.mark.needs("mkfs.ext4", "findmnt")
+def test_a_client_starts_on_a_disk_that_has_stopped_writing(pair):
+    worker, card = pair.machine("w1", "client"), pair.directory / "card"
+    disk = worker.state.parent
+    disk.mkdir(parents=True)
+    run("mkfs.ext4", "-q", card, "32M")
+    if attempt("mount", "-o", "loop,errors=remount-ro", card, disk).returncode != 0:
+        pytest.skip("this machine has no loop device")
+    try:
+        pair.worker("w1")
+        device = Path(run("findmnt", "-no", "SOURCE", disk).strip()).name
+        Path(f"/sys/fs/ext4/{device}/trigger_fs_error").write_text("worn out")
+        assert "read-only" in " ".join(pair.doctor(worker))
+        worker.stop()
+        worker.start()
+        wait_for("it is linked", worker.linked)
+    finally:
+        pair.children.kill("w1")
+        run("umount", disk)
