@@ -151,7 +151,10 @@ package struct AdminServer: Service {
                 guard open.serves(channel) else {
                     let busy = ByteBuffer(string: #"{"error": "the daemon is busy with other callers; try again"}"#)
                     let head = HTTPResponse(
-                        status: .serviceUnavailable, headerFields: [.contentType: "application/json", .connection: "close"])
+                        status: .serviceUnavailable,
+                        headerFields: [
+                            .contentType: "application/json", .contentLength: "\(busy.readableBytes)", .connection: "close",
+                        ])
                     try await writer.write(response: head, body: ResponseBody(byteBuffer: busy))
                     throw ConnectionMustClose()
                 }

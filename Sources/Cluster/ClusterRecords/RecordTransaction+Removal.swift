@@ -13,8 +13,7 @@ extension RecordTransaction {
                 $0.terms.role == .controller && $0.terms.names.description == name
             }
             guard deletion.isComplete else { return false }
-            let departed: String = RecordKind.departed.key(name)
-            self.write(departed, self.records.serverKey(name)?.bytes ?? self.read(departed) ?? [0])
+            if let key = self.records.serverKey(name) { self.write(RecordKind.departed.key(name), key.bytes) }
         }
         self.completeJoin(ofController: name)
         self.write(RecordKind.server.key(name), nil)

@@ -8,7 +8,11 @@ extension RecordTransaction {
     fileprivate static let dueKey = "rotation/due"
 
     /// A controller that knows the secret is being removed.
-    package mutating func requireRotation(without controller: String) { self.write(Self.dueKey, Array(controller.utf8)) }
+    package mutating func requireRotation(without controller: String) {
+        self.write(Self.dueKey, Array(controller.utf8))
+        let departed: String = RecordKind.departed.key(controller)
+        if self.read(departed) == nil { self.write(departed, [0]) }
+    }
 
     /// - Parameter controller: the value of `rotationIsDue` when the rotation began. A later removal needs another.
     package mutating func completeRotation(without controller: String) {

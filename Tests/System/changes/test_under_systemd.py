@@ -101,7 +101,7 @@ def test_an_agent_that_does_not_come_back_gets_its_files_back(world, debs):
         assert not w1.path(FILE).exists()
 
 
-def test_a_node_that_fails_the_trial_is_told_that_its_pods_are_cut_off(world, debs):
+def test_a_node_that_fails_the_trial_is_told_the_way_back(world, debs):
     world.api_host = "0.0.0.0"
     world.host("c1", C1)
     world.init("c1")
@@ -110,7 +110,7 @@ def test_a_node_that_fails_the_trial_is_told_that_its_pods_are_cut_off(world, de
         w1.run("nft", "table ip other { chain in { type filter hook input priority 0 ; iifname gotunnel0 drop ; } ; }")
         failed = attempt(w1, "join", world["c1"].invite("w1"))
         assert failed.returncode == 69, failed
-        assert "its pods reach no other Node" in failed.stderr and failed.stderr.endswith("go back with gotunnelctl leave\n")
+        assert failed.stderr.endswith("go back with gotunnelctl leave\n")
 
 
 def test_a_linked_worker_gets_its_configuration_back(world, debs):

@@ -67,9 +67,9 @@ def test_a_node_that_was_a_worker_by_mistake_becomes_an_ordinary_node(world):
     world.host("n1", "10.0.0.21", ipv6="fd00:1::21")
     world.host("w1", "198.51.100.7")
     world.init("c1")
+    world.join("w1")
     world.put_node("n1", "10.0.0.21", "fd00:1::21")
-    for name in "w1", "n1":
-        world.join(name)
+    world.join("n1")
     world.must("n1", "leave")
     world["n1"].stop()
     world.join("n1", "--node-ip", "10.0.0.21")

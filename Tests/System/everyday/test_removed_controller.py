@@ -79,3 +79,11 @@ def test_a_removal_does_not_strand_a_controller_whose_join_is_unfinished(directo
     c3.ctl(*join)
     wait_for("the secret is replaced", lambda: "still knows" not in site.run(c1, "remove", "c2", "--yes"))
     assert (c3.state / "cluster-secrets.json").exists()
+
+
+def test_a_repeated_removal_of_a_controller_that_never_started_rotates_once(directory, programs, children):
+    site = LoopbackCluster(directory, programs, children)
+    c1 = site.controller("c1")
+    site.machine("c2", "server").ctl("join", c1.invite("--controller"), "--advertise", f"{LOOPBACK}:1", "--name", "c2")
+    assert "the cluster secret is replaced" in site.run(c1, "remove", "c2", "--yes")
+    assert not c1.ctl("remove", "c2")["changed"]

@@ -4,6 +4,7 @@ import random
 import shutil
 
 import pytest
+from tunnelkit.hosts import run
 
 pytestmark = [pytest.mark.root, pytest.mark.long]
 HOSTS = {"w1": "10.0.0.21", "w2": "10.0.0.22", "w3": "10.0.0.23"}
@@ -102,6 +103,7 @@ def test_random_commands(world, seed):
         world.host(name, address)
     world.set_names({f"{name}.example.org": address for name, address in HOSTS.items()})
     world.start_kubernetes("c1", "c2")
+    run("c2", "ip route add 198.19.0.0/16 via 10.0.0.11 metric 50000")
     kubeconfig = world.directory / "admin.yaml"
     world.machine("c1", "server").set_up("init", "--kubeconfig", kubeconfig, "--advertise", "10.0.0.11", "--yes")
     life = Life(world, seed)

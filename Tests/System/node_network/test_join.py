@@ -24,6 +24,7 @@ def test_join_names_a_full_range_gives_the_kubelet_its_address_and_leave_undoes_
         hosts.put_node(f"other{number}", f"198.19.0.{number}")
     hosts.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [LAN["c1"]], 6443))
     hosts.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
+    run("n1", f"ip route add 198.19.0.0/16 via {LAN['c1']}")
     for server in SERVERS:
         hosts.start(server, "node_network: true, node_cidr: 198.19.0.0/29")
     hosts.wait("the servers have addresses", lambda: all(hosts[server].node_address() for server in SERVERS))

@@ -48,7 +48,7 @@ def set_up(world):
     world.init(*SERVERS)
     world.put_node("n1", world.addresses["n1"])
     options = {"w3": ["--dial", world.addresses["w3"]], "n1": ["--node-ip", world.addresses["n1"]]}
-    for name in CLIENTS:
+    for name in sorted(CLIENTS, key=lambda name: name != "n1"):
         world.join(name, *options.get(name, []))
     for pair in TRANSFERS:
         world.wait_until_connected(*pair)

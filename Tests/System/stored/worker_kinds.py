@@ -82,9 +82,11 @@ class WorkerKinds(World):
         for name in NODES:
             self.kubelet_defaults(name).parent.mkdir(parents=True)
             self.kubelet_defaults(name).write_text("KUBELET_EXTRA_ARGS=\n")
+        ordinary = ["join", c1.invite(ORDINARY, "--node-ip", self.addresses[ORDINARY])]
+        self[ORDINARY].set_up(*ordinary)
         commands = {
             DIALLED: ["join", c1.invite(DIALLED, "--dial", self.addresses[DIALLED])],
-            ORDINARY: ["join", c1.invite(ORDINARY, "--node-ip", self.addresses[ORDINARY])],
+            ORDINARY: ordinary,
             NEIGHBOUR: ["join", c1.invite(NEIGHBOUR)],
             EPHEMERAL: ["join", c1.invite("pool-*", "--uses", 2, "--ephemeral", f"{EPHEMERAL_SECONDS}s")],
             INSTANCE: ["join", c1.invite(INSTANCE)],

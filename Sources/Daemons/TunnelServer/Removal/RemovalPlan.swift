@@ -37,11 +37,7 @@ struct RemovalPlan {
 
     /// `cluster remove` and a restore leave a record too, but do not rotate. Nor did a removal before 0.9.0.
     var needsRotation: Bool {
-        guard self.hasClusterSecret else { return false }
-        if case .removed? = self.records.formerController(self.name)?.fate {
-            return self.isController || self.records[RecordKind.departed.key(self.name)] == nil
-        }
-        return true
+        self.hasClusterSecret && (self.isController || self.records[RecordKind.departed.key(self.name)] == nil)
     }
 
     var isWorker: Bool {

@@ -27,10 +27,13 @@ struct WayBack: Sendable {
 
     /// - Returns: for each probe `answered`, or `failed` if the Node answers only the controller's other addresses, or `untried`.
     func answer(_ inquiry: Inquiry) async -> InquiryAnswer {
+        // A server that has just got its address may not have its device yet.
+        let deadline: ContinuousClock.Instant = .now + Self.timeout
+        while self.shared.nodeDevice?.isUp == false, .now < deadline, await Task.pause(for: .milliseconds(50)) {}
         let known: [NodeAddress: String] = self.nodes
         let outcomes: [Probe.Outcome] = await inquiry.probes.concurrentMap(width: Inquiry.probeLimit) { probe in
             guard let address = IPAddress(probe.address), address.node.flatMap({ known[$0] }) != nil,
-                let device = self.shared.nodeDevice, let own = device.assignment?.address
+                let device = self.shared.nodeDevice, device.isUp, let own = device.assignment?.address
             else { return Probe.Outcome(.untried) }
             // The guard would drop it, as it does the workers' packets.
             let source: IPAddress? = device.isInPrivateNetwork(address) ? own : nil
