@@ -48,9 +48,11 @@ def test_the_removed_controller_stays_removed(world, facts):
         world[name].start()
     wait_for_enrolment(world["c3"], facts["enrolment"])
     world.wait("c3 has a leader", lambda: world["c3"].status()["leader"])
-    assert not world["c2"].ctl("remove", REMOVED)["changed"]
     world[REMOVED].start()
     world.check_removal()
+    # That release did not rotate the secret.
+    assert "the cluster secret is replaced" in world.must("c2", "remove", REMOVED, "--yes")
+    assert not world["c2"].ctl("remove", REMOVED)["changed"]
 
     world.must(REMOVED, "leave", "--force")
     world[REMOVED].stop()
