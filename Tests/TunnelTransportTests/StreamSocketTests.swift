@@ -274,7 +274,9 @@ extension Transport {
                     return pair.socket.freeze()
                 }
                 let socket = try #require(frozen)
-                // The connection's new owner closes it.
+                // The connection's new owner closes it in good order.
+                var orderly = linger(l_onoff: 0, l_linger: 0)
+                setsockopt(socket.descriptor, SOL_SOCKET, SO_LINGER, &orderly, socklen_t(MemoryLayout<linger>.size))
                 shutdown(socket.descriptor, CInt(SHUT_WR))
                 close(socket.descriptor)
                 let received = try await onThread { [pattern] in pair.far.receive(pattern) }

@@ -78,6 +78,7 @@ def test_a_quorum_that_one_loss_would_end(world):
         return [found for name in ("c1", "c2") if (found := risks(world, name).get("quorum"))]
 
     lay_out(world, *INTERNAL)
+    world.ip("c3", f"route add 198.19.0.0/16 via {INTERNAL['c1']} metric 50000")
     set_up(world, "c1", "c2")
     world.wait("two voters are reported once", lambda: ["add a third" in line for line in quorum()] == [True])
     world.machine("c3", "server").set_up(

@@ -137,13 +137,13 @@ def test_a_node_has_its_overlay_again_once_the_worker_is_removed(world, node):
 @pytest.mark.long
 def test_a_node_whose_kubelet_answers_keeps_its_overlay(world):
     set_up(world)
+    world.site("other", "198.51.100.12", w2="192.168.7.7")
+    world.join("w2")
     run(INTERNET, f"ip address add {HOME}/32 dev lo")
     with network_namespace(INTERNET), socket.create_server((HOME, 10250)) as kubelet:
         kubelet.settimeout(30)
         world.put_node("n1", HOME)
         kubelet.accept()[0].close()
-        world.site("other", "198.51.100.12", w2="192.168.7.7")
-        world.join("w2")
         world.put_node("n2", "192.168.7.7")
         wait_for("a silent Node is recognised", lambda: not overlay_leaves("192.168.7.7"))
         assert overlay_leaves(HOME)

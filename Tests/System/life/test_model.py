@@ -33,7 +33,8 @@ class Life:
     def join(self, name):
         if name in self.workers:
             invitation = self.c1.invite(self.random.choice([name, "*", "*"]), "--replace")
-            return self.world.must(name, "join", invitation, "--name", name)
+            mode = ["--no-node-network"] if "node_address" in self.workers[name] else []
+            return self.world.must(name, "join", invitation, "--name", name, *mode)
         options, self.workers[name] = self.random.choice([
             ([], {}), (["--dial", HOSTS[name]], {"dial": f"{HOSTS[name]}:17100"}),
             (["--node-ip", HOSTS[name]], {"node_ip": HOSTS[name]}), (["--ephemeral", "1h"], {"ephemeral_seconds": 3600}),

@@ -179,8 +179,9 @@ struct ClientDecoder {
                 timeout.line, timeout.path, "it must be longer than heartbeat_interval, \(DurationText.format(interval))",
                 "write heartbeat_timeout: \(DurationText.format(interval * 4))")
         }
-        settings.healthCheckInterval = healthCheckInterval() ?? settings.healthCheckInterval
-        settings.withdrawsFailedExposures = section.has("health_check_interval")
+        guard let written = healthCheckInterval() else { return }
+        settings.healthCheckInterval = written
+        settings.withdrawsFailedExposures = true
     }
 
     /// Zero turns the checks off, except in a file of the original gotunnel, where it means the default.
