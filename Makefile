@@ -63,7 +63,7 @@ test-platforms:  ## runs a tunnel with glibc 2.34, with an emulated arm64 client
 	@scripts/test platforms
 
 test-kubernetes:  ## tests a kubeadm cluster with three controllers and workers behind NAT (needs root)
-	@$(call release_build,kubernetes)
+	@$(call release_build,kubernetes bench)
 	@scripts/test --no-build kubernetes-full
 
 test-conformance:  ## runs Kubernetes' own end-to-end tests with pods on workers, 25 minutes (needs root)

@@ -259,7 +259,8 @@ SCHEDULE = [
     ]),
     Suite("mutants", "the simulator notices injected bugs (builds)", [], 5400, [Job("scripts/mutants")]),
     Suite("chaos-mutants", "the scenarios notice injected bugs", BOTH, 2700, [as_root("scripts/chaos mutants")]),
-    Suite("kubernetes-full", "kubeadm clusters in each mode, with faults", RELEASE, 7200, [as_root(system("lab"))]),
+    Suite("kubernetes-full", "kubeadm clusters in each mode, with faults", RELEASE, 7200, [as_root(system("lab"))],
+          setup="ci bench"),
     Suite("killed", "setup commands are killed after every step", DEBUG, 2400, [as_root(system("killed"), Load.WAITING)]),
     Suite("conformance", "Kubernetes' own tests, on every kind of path", DEBUG, 7200, [
         as_root(system("lab --lab conformance")),
