@@ -8,15 +8,15 @@ struct MoveReview {
     enum Client {
         case absent
         case withoutNodeNetwork
-        /// It is on trial.
+        /// The client is on trial.
         case withNodeAddress
-        /// It has given up its own way, as a client of 0.8.0 does at once, or one that a server of 0.8.0 has told so.
+        /// The client has given up its own way. That happens at once if it, or one of its servers, runs 0.8.0.
         case worker
     }
 
     let worker: String
     let move: NodeMove?
-    /// That of the record, or else of the worker's name.
+    /// The Node that the record names, or else the one with the worker's name.
     let node: Node?
     let client: Client
     let isEnrolled: Bool

@@ -46,7 +46,7 @@ extension NodeTable {
         /// Where this machine's host-network pods listen.
         var podPorts: [Int] = []
         var ownPrograms: ProgramPorts?
-        /// Those of the ordinary Nodes, by the name of their client.
+        /// The ports of the ordinary Nodes' own programs, by the name of their client.
         var programs: [String: ProgramPorts] = [:]
         var serviceRanges: [CIDR] = []
         /// Sorted, so that a list that is cut keeps those of the apiserver and the cluster's DNS.

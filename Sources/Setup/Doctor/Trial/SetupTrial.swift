@@ -8,7 +8,7 @@ import Support
 
 /// Tries what a machine that `init`, `join` or `readdress` has set up must be able to do, before the command calls it ready.
 ///
-/// It fails only on what the machine needs. For a worker that is the apiserver, a controller's way to its kubelet, full-sized
+/// The trial fails only on what the machine needs. A worker needs the apiserver, a controller's way to its kubelet, full-sized
 /// packets, and an overlay's packets to and from the other Nodes. Anything else is a warning.
 package struct SetupTrial: Sendable {
     /// A trial has failed. The machine is set up, and its daemon runs.
