@@ -67,6 +67,8 @@ package struct ServerStatus: Codable, Sendable, Equatable {
     package var split: SplitStatus?
     /// True if this server was removed from its cluster; absent otherwise.
     package var removed: Bool?
+    /// True while it is a voter whose key the cluster has not stored; absent otherwise.
+    package var keyPending: Bool?
     /// What is wrong on this machine and has no key of its own; absent if there is nothing.
     package var findings: [ReportedFinding]?
     /// True if the cluster settings say `redundancy: {quorum: false}`; absent otherwise.
@@ -80,7 +82,7 @@ package struct ServerStatus: Codable, Sendable, Equatable {
         case kind, name, version, role, term, leader, cluster, voters, ready, reason, draining, peers, clients, streams
         case services, process, sessions, servers, engine, engineWarning, etcdEndpoint, waiting, clusterClients
         case settingsRevision, settingsProblem, policyDifferences, workers, lostVotes, committed
-        case workerVersions, recentElections, findings, split, removed, acceptsTwoVoters, config, nodeNetwork
+        case workerVersions, recentElections, findings, split, removed, keyPending, acceptsTwoVoters, config, nodeNetwork
     }
 
     package init(

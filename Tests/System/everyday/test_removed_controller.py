@@ -57,6 +57,12 @@ def test_remove_replaces_the_secret_and_a_controller_that_was_down_learns_of_its
     assert [peer["name"] for peer in c1.ctl("peers")] == ["c2"]
 
 
+def test_join_ends_only_once_the_cluster_has_the_controllers_key(directory, programs, children):
+    site = LoopbackCluster(directory, programs, children)
+    for name in "c1", "c2", "c3":
+        assert "key_pending" not in site.controller(name).status()
+
+
 def test_the_leader_replaces_the_secret_once_that_locks_no_learner_out(directory, programs, children):
     site = LoopbackCluster(directory, programs, children)
     c1, _, _ = (site.controller(name) for name in ("c1", "c2", "c3"))

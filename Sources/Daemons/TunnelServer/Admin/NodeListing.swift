@@ -20,8 +20,8 @@ struct NodeListing {
     /// The InternalIPs of the clients whose Nodes have no node address.
     var ordinary: [String: String] = [:]
     var others: [OtherNode] = []
-    /// Why Kubernetes does not count a Node as Ready, by its name.
-    var unreadiness: (String) -> String? = { _ in nil }
+    /// What Kubernetes holds against a Node, by its name.
+    var complaint: (String) -> String? = { _ in nil }
     /// The rows of the node network, and of the workers that this server dials.
     var routes: [RouteRow] = []
     var exposures: [ExposureRow] = []
@@ -40,9 +40,9 @@ struct NodeListing {
 
     /// A machine that is offline explains its Node.
     private func judgingReadiness(of machine: NodeRow) -> NodeRow {
-        guard machine.state != .offline, let reason = self.unreadiness(machine.name) else { return machine }
+        guard machine.state != .offline, let reason = self.complaint(machine.name) else { return machine }
         var row: NodeRow = machine
-        row.findings.append(Self.finding("its Node is NotReady: \(PrintableText.clean(reason, limit: 200))"))
+        row.findings.append(Self.finding("its Node \(PrintableText.clean(reason, limit: 220))"))
         return row
     }
 

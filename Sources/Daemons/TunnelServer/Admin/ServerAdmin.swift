@@ -61,6 +61,7 @@ struct ServerAdmin: AdminSource {
         status.split = self.shared.split.current.status
         status.acceptsTwoVoters = settings.acceptsTwoVoters ? true : nil
         status.config = URL(filePath: self.server.reloader.path).absoluteURL.path
+        status.keyPending = self.server.enrolment.rotation.unpublishedKey == nil ? nil : true
         status.removed = view.suspension == .removed ? true : nil
         status.nodeNetwork = self.server.nodeNetwork.status
         return status
@@ -72,7 +73,7 @@ struct ServerAdmin: AdminSource {
         listing.workers = await self.server.fleet.page(ListQuery()).rows
         listing.dialled = Set(listing.workers.map(\.name).filter { self.shared.enrolment.worker($0)?.place.dial != nil })
         listing.ordinary = self.ordinaryAddresses
-        listing.unreadiness = { name in self.shared.routing.watcher?.withView { $0.node(named: name)?.unreadiness } }
+        listing.complaint = { name in self.shared.routing.watcher?.withView { $0.node(named: name)?.complaint } }
         let offline: Set<String> = await self.server.fleet.offlineWorkers()
         listing.routes = try await self.server.nodeNetwork.rows(offline: offline) + self.dialledRoutes()
         listing.exposures = try await self.exposures()

@@ -47,6 +47,10 @@ package struct Node: Sendable, Equatable {
     package var distribution: Distribution?
     /// Why Kubernetes does not count it as Ready; nil if it does, or has not said. The text is the kubelet's.
     package var unreadiness: String?
+    package var isReady: Bool = false
+    /// Its other conditions that are true and bad, such as `DiskPressure`.
+    package var troubles: [String] = []
+    package var isCordoned: Bool = false
 
     package static let flannelAnnotation = "flannel.alpha.coreos.com/public-ip"
     package static let flannelIPv6Annotation = "flannel.alpha.coreos.com/public-ipv6"
@@ -57,6 +61,7 @@ package struct Node: Sendable, Equatable {
     package static let defaultKubeletPort = 10_250
     /// The list comes from the kubelet, so it must be bounded.
     static let maximumAddresses = 64
+    private static let badConditions: [String] = ["MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"]
 
     package init(
         name: String, created: String = "", isControlPlane: Bool = false, podCIDRs: [CIDR] = [], addresses: [Host] = [],
@@ -88,6 +93,12 @@ package struct Node: Sendable, Equatable {
         [self.flannelAddress, self.calicoAddress].compactMap(\.self).filter { !$0.isIPv6 }
     }
 
+    /// What Kubernetes holds against it; nil if nothing.
+    package var complaint: String? {
+        if let unreadiness { return "is NotReady: \(unreadiness)" }
+        return self.troubles.isEmpty ? nil : "has \(self.troubles.joined(separator: " and "))"
+    }
+
     package func isOlder(than other: Node) -> Bool { (self.created, self.name) < (other.created, other.name) }
 }
 
@@ -96,7 +107,10 @@ extension Node: APIObject {
     package var key: String { self.name }
 
     private struct Document: Decodable {
-        struct Spec: Decodable { var podCIDRs: [String]? }
+        struct Spec: Decodable {
+            var podCIDRs: [String]?
+            var unschedulable: Bool?
+        }
         struct Address: Decodable {
             var type: String
             var address: String
@@ -130,9 +144,14 @@ extension Node: APIObject {
             podCIDRs: (document.spec?.podCIDRs ?? []).compactMap { CIDR($0) }, addresses: addresses,
             kubeletPort: port > 0 ? port : Self.defaultKubeletPort, site: document.metadata.labels?[Self.siteLabel] ?? "")
         self.distribution = Distribution(signs: [document.status?.nodeInfo?.kubeletVersion ?? ""])
-        if let ready = document.status?.conditions?.first(where: { $0.type == "Ready" }), ready.status != "True" {
+        let conditions: [Document.Condition] = document.status?.conditions ?? []
+        let trueTypes: [String?] = conditions.filter { $0.status == "True" }.map(\.type)
+        self.isReady = trueTypes.contains("Ready")
+        if !self.isReady, let ready = conditions.first(where: { $0.type == "Ready" }) {
             self.unreadiness = String((ready.message ?? ready.reason ?? "no reason is given").unicodeScalars.prefix(200))
         }
+        self.troubles = Self.badConditions.filter(trueTypes.contains)
+        self.isCordoned = document.spec?.unschedulable ?? false
         self.flannelAddress = document.metadata.annotations?[Self.flannelAnnotation].flatMap { IPAddress($0) }
         self.flannelIPv6Address = document.metadata.annotations?[Self.flannelIPv6Annotation].flatMap { IPAddress($0) }
         self.calicoAddress = document.metadata.annotations?[Self.calicoAnnotation].flatMap {
@@ -173,6 +192,10 @@ package struct KubernetesService: Sendable, Equatable {
     package var ports: [NamedPort]
     /// The host that a Service of type ExternalName stands for.
     package var externalName: Host?
+    /// As for a `Node`.
+    package var created: String = ""
+    /// `internalTrafficPolicy: Local`: a Node without an endpoint does not reach it.
+    package var isNodeLocal: Bool = false
 
     package init(key: String, clusterIPs: [IPAddress], ports: [NamedPort], externalName: Host? = nil) {
         self.externalName = externalName
@@ -189,6 +212,7 @@ extension KubernetesService: APIObject {
         struct Spec: Decodable {
             var clusterIPs: [String]?
             var externalName: String?
+            var internalTrafficPolicy: String?
             var ports: [NamedPort.Document]?
         }
         var metadata: ObjectMeta
@@ -200,6 +224,8 @@ extension KubernetesService: APIObject {
         self.init(
             key: document.metadata.key, clusterIPs: (document.spec?.clusterIPs ?? []).compactMap { IPAddress($0) },
             ports: (document.spec?.ports ?? []).compactMap(\.tcp), externalName: document.spec?.externalName.flatMap { Host($0) })
+        self.created = document.metadata.creationTimestamp ?? ""
+        self.isNodeLocal = document.spec?.internalTrafficPolicy == "Local"
     }
 }
 

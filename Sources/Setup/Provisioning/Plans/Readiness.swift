@@ -33,7 +33,10 @@ enum Readiness {
         case .server(let server):
             if server.engine == "etcd", let waiting = server.waiting { return PrintableText.clean(waiting, limit: 1_000) }
             // The name alone may be that of the voter which this server replaces.
-            if server.leader != nil, server.role != .learner, server.members.contains(server.name) { return nil }
+            if server.leader != nil, server.role != .learner, server.members.contains(server.name) {
+                // Without its key, a controller that goes down can be told neither a new secret nor its removal.
+                return server.keyPending ?? false ? "the cluster has not stored its key yet" : nil
+            }
             if let peer = server.peers.first(where: { $0.state != .alive }) {
                 return PrintableText.clean("the controller at \(peer.addr) is \(peer.state.rawValue)" + detail(peer.reason))
             }
