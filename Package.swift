@@ -177,7 +177,7 @@ let package = Package(
             ]),
         library(
             "ClusterRecords", in: .cluster,
-            ["Addresses", "ClusterAPI", "Identity", "Settings", "Support", "TunnelWire", "NIOCore"]),
+            ["Addresses", "CSpawn", "ClusterAPI", "Identity", "Settings", "Support", "TunnelWire", "NIOCore"]),
         library(
             "Enrolment", in: .cluster,
             [
@@ -227,7 +227,7 @@ let package = Package(
         library(
             "Daemon", in: .daemons,
             [
-                "Addresses", "AdminModel", "AdminServer", "CMemory", "Identity", "Instruments", "Intercept", "Netlink",
+                "Addresses", "AdminModel", "AdminServer", "CMemory", "CSpawn", "Identity", "Instruments", "Intercept", "Netlink",
                 "Observability", "PacketTrace", "Settings", "StateFiles", "Support", "Systemd", "TLSProviders", "TunnelSession",
                 "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),

@@ -111,6 +111,8 @@ final class UpgradeCoordinator: AdminLifecycle {
     private func handOver(_ method: Method) async {
         guard let (daemon, admin) = self.parts.withLock({ $0 }) else { return }
         self.supervisor.status("handing over to a new process")
+        // What Dispatch has read by then takes effect during the pause.
+        if case .exec(hasHandoff: true) = method { EarlySignals.collect() }
         await Task.pause(for: Self.responseDelay)
         if case .exec(hasHandoff: false) = method {
             await daemon.drain()
@@ -119,6 +121,7 @@ final class UpgradeCoordinator: AdminLifecycle {
                 self.isInProgress.store(false, ordering: .relaxed)
                 return
             }
+            EarlySignals.collect()
         }
         self.supervisor.extendTimeout(by: Self.diskTimeout)
         await daemon.closeFiles()
