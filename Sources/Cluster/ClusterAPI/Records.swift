@@ -50,6 +50,22 @@ package struct Records: Equatable, Sendable {
         self.shards.filter { $0.key.directory == directory }.flatMap(\.value.keys).filter { $0 != directory }
     }
 
+    /// The values of that directory, in no particular order.
+    package func values(in directory: String) -> some Sequence<[UInt8]> {
+        self.shards.filter { $0.key.directory == directory }.values.lazy.flatMap(\.values)
+    }
+
+    /// Up to `count` values of the key's directory. Different keys give different ones.
+    package func sample(_ count: Int, near key: String) -> [[UInt8]] {
+        var shard = Shard(of: key)
+        var found: [[UInt8]] = []
+        for _ in 0...UInt8.max where found.count < count {
+            found += self.shards[shard, default: [:]].values.prefix(count - found.count)
+            shard.index &+= 1
+        }
+        return found
+    }
+
     package mutating func apply(_ changes: RecordChanges) {
         for (key, value) in changes { self[key] = value }
     }

@@ -1,3 +1,4 @@
+import CSpawn
 import ClusterAPI
 import Identity
 import NIOCore
@@ -309,6 +310,13 @@ extension Records {
 
     /// Sorted by id.
     package var invitations: [InvitationRecord] { self.names(of: .invitation).compactMap(self.invitation) }
+
+    /// Those for this worker alone, sorted by id. Only a record that spells the name is decoded, because there may be thousands.
+    func invitations(ofWorker name: String) -> [InvitationRecord] {
+        let spelling: [UInt8] = Array(name.utf8)
+        return self.values(in: RecordKind.invitation.rawValue).filter { memmem($0, $0.count, spelling, spelling.count) != nil }
+            .compactMap(InvitationRecord.init).filter { $0.worker == name }.sorted { $0.key.tokenID < $1.key.tokenID }
+    }
 
     /// Whether an invitation still gives its holder something: it is open, or a controller that has used it is not a voter yet
     /// and can repeat its join to get the cluster secret again.

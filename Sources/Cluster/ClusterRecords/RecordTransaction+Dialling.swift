@@ -31,7 +31,7 @@ extension RecordTransaction {
         of name: String, supersededBy stated: WorkerPlace, present: WorkerPlace
     ) throws(EnrolmentError) -> RecordChanges {
         var changes: RecordChanges = [:]
-        for old in self.records.invitations where old.worker == name && old.isOpen(at: self.now) {
+        for old in self.records.invitations(ofWorker: name) where old.isOpen(at: self.now) {
             var new: InvitationRecord = old
             if old.place.dial != nil {
                 new.place.dial = stated.dial ?? present.dial

@@ -17,6 +17,7 @@ package struct RecordTransaction {
 
     /// Records that one operation deletes or adds in bulk.
     static let batchLimit = RecordLimits.transaction - 4
+    private static let sweptPerInvitation: Int = 64
     /// Holds the id of the invitation that `gotunnelctl init` has made.
     private static let initialInvitationKey: String = "init/invitation"
 
@@ -51,8 +52,13 @@ package struct RecordTransaction {
         }
         let key = RecordKind.invitation.key(invitation.key.tokenID)
         guard self.read(key) == nil else { throw EnrolmentError(.refused, "an invitation with this id exists: try again") }
-        // Before the store is found full, or it might stay so.
-        _ = self.deleteInvitations(limit: Self.batchLimit - superseded.count) { $0.isObsolete(at: now) }
+        // Before the store is found full, or it might stay so. Until then, a sample deletes them faster than they are made.
+        let candidates: [InvitationRecord] =
+            self.records.byteCount < RecordLimits.total
+            ? self.records.sample(Self.sweptPerInvitation, near: key).compactMap(InvitationRecord.init) : self.records.invitations
+        for old in candidates.filter({ $0.isObsolete(at: now) }).prefix(Self.batchLimit - superseded.count) {
+            self.write(RecordKind.invitation.key(old.key.tokenID), nil)
+        }
         try self.add(key, invitation.bytes)
         for (key, value) in superseded { self.write(key, value) }
         return invitation
