@@ -97,16 +97,19 @@ package struct AccessPolicy: Sendable, Equatable {
 
     /// Ports that may be mapped only if the server's own file lists them individually, each with the program that uses it.
     package let protectedPorts: [UInt16: String]
+    /// The protected ports that one client may map all the same, because a service is meant to lead to it.
+    private let exemptClients: [UInt16: String]
 
     package init(
         entries: [Entry]? = nil, ports: [ClosedRange<UInt16>]? = nil, cluster: Layer = Layer(),
-        protectedPorts: [UInt16: String] = Self.kubernetesPorts
+        protectedPorts: [UInt16: String] = Self.kubernetesPorts, exemptClients: [UInt16: String] = [:]
     ) {
         var cluster = cluster
         cluster.isCluster = true
         self.own = Layer(entries: entries, ports: ports)
         self.cluster = cluster
         self.protectedPorts = protectedPorts
+        self.exemptClients = exemptClients
     }
 
     private var layers: [Layer] { [own, cluster] }
@@ -129,6 +132,7 @@ package struct AccessPolicy: Sendable, Equatable {
 
     /// Whether `port` is not protected, or is listed individually for `client`.
     package func mayListen(on port: UInt16, client: String) -> AccessDecision {
+        guard exemptClients[port] != client else { return .allowed }
         let entry = own.entry(for: client)
         // Another client's entry does not count: it allows the port for that client only.
         guard let user = protectedPorts[port], !((entry?.ports ?? []) + (own.ports ?? [])).contains(port...port) else {

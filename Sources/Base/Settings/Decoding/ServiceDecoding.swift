@@ -35,6 +35,7 @@ extension ServerDecoder {
         report.duplicates(targets ?? [], what: "the target", hint: "remove one of the two", same: ==)
         var service = ServiceSettings(name: name, targets: targets?.map(\.value) ?? [])
         service.hedgeDial = entry.value("hedge_dial", .boolean) ?? false
+        service.mappedBy = entry.value("mapped_by", .processName)
         service.portProtocol = entry.portProtocol()
         service.proxyProtocol = entry.proxyProtocol(over: service.portProtocol)
         service.idleTimeout = entry.idleTimeout(over: service.portProtocol)

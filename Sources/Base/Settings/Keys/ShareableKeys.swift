@@ -18,7 +18,7 @@ enum ShareableKeys {
         clients.*.services clients.*.exposures clients.*.ports clients.*.routes clients.*.addresses clients.*.node_network
         services.*.targets services.*.protocol services.*.idle_timeout services.*.proxy_protocol services.*.hedge_dial
         services.*.health.type services.*.health.interval services.*.health.timeout services.*.health.unhealthy_after
-        services.*.health.reset_after services.*.health.insecure
+        services.*.health.reset_after services.*.health.insecure services.*.mapped_by
         cluster.peers cluster.advertise cluster.engine cluster.election_timeout cluster.etcd.endpoints cluster.etcd.prefix
         kubernetes.node_network kubernetes.node_cidr kubernetes.allow_ports kubernetes.pod_network kubernetes.cluster_cidrs
         kubernetes.intercept_port kubernetes.mark kubernetes.route_table kubernetes.intercept_apiserver kubernetes.direct_links

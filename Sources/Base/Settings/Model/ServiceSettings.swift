@@ -12,6 +12,8 @@ package struct ServiceSettings: Sendable, Equatable {
     package var health = HealthSettings()
     /// Whether an open that was accepted but is slow to connect may be hedged on another server.
     package var hedgeDial = false
+    /// The one client that may map the ports of the targets on this machine.
+    package var mappedBy: String?
 
     /// A service whose targets are checked passively.
     package init(name: String, targets: [TargetAddress]) {

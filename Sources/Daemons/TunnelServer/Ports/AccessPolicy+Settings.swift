@@ -6,10 +6,13 @@ import Support
 
 extension AccessPolicy {
     init(_ settings: ServerSettings, cluster: SharedSettings) {
+        let merged: ServerSettings = settings.addingServices(of: cluster)
+        let localHosts: Set<Addresses.Host> = Addresses.Host.ofThisMachine
         self.init(
             entries: settings.clients?.map(Entry.init), ports: settings.exposures.ports?.map(\.wireRange),
             cluster: Layer(entries: cluster.clients?.map(Entry.init), ports: cluster.ports?.map(\.wireRange)),
-            protectedPorts: settings.addingServices(of: cluster).protectedPorts(localHosts: Addresses.Host.ofThisMachine))
+            protectedPorts: merged.protectedPorts(localHosts: localHosts),
+            exemptClients: merged.exemptClients(localHosts: localHosts))
     }
 }
 
@@ -32,13 +35,7 @@ extension ServerSettings {
     /// and then cannot start while any is taken.
     func protectedPorts(localHosts: Set<Addresses.Host>) -> [UInt16: String] {
         var ports = AccessPolicy.kubernetesPorts
-        let advertised = self.advertise.filter { $0.webSocketPath == nil }
-        let own = localHosts.union(([self.address] + advertised + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
-        for service in self.services {
-            for target in service.targets.compactMap(\.hostPort) where target.host.isLocal(among: own) {
-                ports[UInt16(clamping: target.port)] = "service \(service.name)"
-            }
-        }
+        for (port, service) in self.localTargets(localHosts) { ports[port] = "service \(service.name)" }
         let listeners: [(HostPort?, String)] = [
             (self.address, "server.addr"), (self.admin.address, "server.admin.addr"),
             (self.egress?.listeners.address, "server.egress"),
@@ -46,20 +43,25 @@ extension ServerSettings {
         for case (let address?, let key) in listeners { ports[UInt16(clamping: address.port)] = key }
         return ports
     }
-}
 
-extension Addresses.Host {
-    /// The addresses of this machine's interfaces, and its name.
-    fileprivate static var ofThisMachine: Set<Addresses.Host> {
-        Set(IPAddress.ofThisMachine.map(Addresses.Host.address) + [Addresses.Host(MachineName.current)].compactMap(\.self))
+    /// By port, the client that `mapped_by` names, unless anything else protects that port.
+    func exemptClients(localHosts: Set<Addresses.Host>) -> [UInt16: String] {
+        var others: ServerSettings = self
+        others.services.removeAll { $0.mappedBy != nil }
+        let protected: [UInt16: String] = others.protectedPorts(localHosts: localHosts)
+        let named: [(UInt16, String)] = self.localTargets(localHosts).compactMap { port, service in
+            protected[port] == nil ? service.mappedBy.map { (port, $0) } : nil
+        }
+        return Dictionary(named) { first, _ in first }
     }
 
-    /// Names are not resolved: the rules are built at start and on reload, which must not wait for DNS.
-    fileprivate func isLocal(among own: Set<Addresses.Host>) -> Bool {
-        switch self {
-        case .address(let address):
-            address.unmapped.isLoopback || address.unmapped.isAny || own.contains(.address(address.unmapped))
-        case .name(let name): name == "localhost" || name.hasSuffix(".localhost") || own.contains(self)
+    private func localTargets(_ localHosts: Set<Addresses.Host>) -> [(port: UInt16, service: ServiceSettings)] {
+        let advertised = self.advertise.filter { $0.webSocketPath == nil }
+        let own = localHosts.union(([self.address] + advertised + [self.cluster?.advertise].compactMap(\.self)).map(\.host))
+        return self.services.flatMap { service in
+            service.targets.compactMap(\.hostPort).filter { $0.host.isLocal(among: own) }.map {
+                (UInt16(clamping: $0.port), service)
+            }
         }
     }
 }

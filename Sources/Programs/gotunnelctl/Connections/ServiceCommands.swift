@@ -1,8 +1,10 @@
+import Addresses
 import AdminClient
 import AdminModel
 import AdminOutput
 import ArgumentParser
 import Provisioning
+import Settings
 
 /// `gotunnelctl service`.
 struct ServiceCommands: AsyncParsableCommand {
@@ -61,16 +63,27 @@ struct ServiceCommands: AsyncParsableCommand {
         func run() async throws {
             let name = try Endpoint.name(name)
             let target = try Endpoint.target(target)
+            let exposure: ExposureRow? = try await self.exposure(at: target)
             let result = try await ServiceCommands.change(connection.client) {
-                try SettingsEdit.adding(name, target: target, to: $0)
+                try SettingsEdit.adding(name, target: target, mappedBy: exposure?.client, to: $0)
             }
             let warning: String? = try await target.warningIfDown(for: connection.client.status().process)
             let port = target.hostPort?.port ?? 0
             let command = "gotunnelctl forward \(port < 1_024 ? 8_000 + port : port) \(name)"
+            let subject: String = exposure.map { "\(target), the mapped port of \($0.name) on \($0.client)," } ?? "\(target)"
             try ChangeReport(
-                changed: result != nil, text: "\(target) is offered as \(name). To reach it on a worker, run:\n\n  \(command)",
+                changed: result != nil, text: "\(subject) is offered as \(name). To reach it on a worker, run:\n\n  \(command)",
                 warnings: warning.map { [$0] } ?? [], messages: result?.messages
             ).print(output)
+        }
+
+        /// The one that has the target as its mapped port.
+        private func exposure(at target: TargetAddress) async throws -> ExposureRow? {
+            guard let address = target.hostPort, address.host.isLocal(among: Addresses.Host.ofThisMachine),
+                case .server = try await connection.client.status()
+            else { return nil }
+            let rows: [ExposureRow] = try AdminClient.decode(try await connection.client.list("exposures", ListQuery()).body)
+            return rows.first { $0.port == address.port && $0.protocol == nil && $0.blockedOn == nil }
         }
     }
 

@@ -4,13 +4,16 @@ import Settings
 /// What `gotunnelctl service` and `settings show` do to the text of the cluster settings. Other lines and comments stay.
 package enum SettingsEdit {
     /// Returns `text` itself if it has this service already.
-    package static func adding(_ name: String, target: TargetAddress, to text: String) throws -> String {
+    /// - Parameter mappedBy: the worker whose mapped port the target is.
+    package static func adding(_ name: String, target: TargetAddress, mappedBy: String? = nil, to text: String) throws -> String {
         if let old = try SharedSettings(parsing: text, name: "settings").services.first(where: { $0.name == name }) {
             if old.targets.contains(target) { return text }
             let targets = old.targets.map(\.description).joined(separator: ", ")
             throw SetupError(.usage, "\(name) already leads to \(targets); remove it first, or run gotunnelctl settings edit")
         }
-        return try Self.setting(name, under: "services", to: .mapping([("targets", .list([.string(target)]))]), in: text)
+        var service: ConfigValue = .mapping([("targets", .list([.string(target)]))])
+        if let mappedBy { service = service.setting(["mapped_by"], to: .string(mappedBy)) }
+        return try Self.setting(name, under: "services", to: service, in: text)
     }
 
     /// Returns `text` itself if it has the key `lan_hosts`, whatever that lists.
