@@ -138,6 +138,8 @@ package struct ExposureStatus: Codable, Sendable, Equatable {
         case awaitsPort = "awaits_port"
         /// Another exposure holds the fixed port, or has a reservation for it.
         case portTaken = "port_taken"
+        /// On a server, another program's DNAT takes the port's connections.
+        case portDiverted = "port_diverted"
     }
 
     package var name: String

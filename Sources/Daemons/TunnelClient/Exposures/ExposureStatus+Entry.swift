@@ -15,7 +15,8 @@ extension ExposureStatus {
             bind: entry.settings.bind?.description)
         self.acceptedBy = servers.filter { entry.answered.contains($0) && entry.problems[$0] == nil }
         let problems: [PortProblem] = entry.problems.values.compactMap(PortProblem.init)
-        if !problems.isEmpty { self.cause = problems.contains(.awaitsLeader) ? .awaitsPort : .portTaken }
+        let causes: [(PortProblem, Cause)] = [(.awaitsLeader, .awaitsPort), (.taken, .portTaken), (.diverted, .portDiverted)]
+        self.cause = causes.first { problems.contains($0.0) }?.1
         self.listensOn = entry.addresses.isEmpty ? nil : entry.addresses
         self.refusedBy = servers.filter { entry.problems[$0] != nil }
     }

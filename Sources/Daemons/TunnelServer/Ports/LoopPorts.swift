@@ -5,6 +5,7 @@ import Identity
 import Logging
 import NIOCore
 import Support
+import Systemd
 import TunnelTransport
 import TunnelWire
 
@@ -23,9 +24,21 @@ final class LoopPorts {
         /// Whether this server's own rules let it listen there.
         let access: AccessDecision
         var state = State.binding
+        /// Until the listener has accepted it, or the next one is made.
+        var call: SelfCall?
+        /// Set while the last call has reached another program.
+        var diversion: String?
+        /// It is bound, and its first call is under way.
+        var isOnTrial: Bool = false
+
+        var problem: String? { if case .failed(let reason) = self.state { reason } else { self.diversion } }
+        var isSettled: Bool { if case .binding = self.state { false } else { !self.isOnTrial } }
     }
 
     private static let backoff = Backoff(from: .milliseconds(100), to: .seconds(15))
+    /// Each TCP port is called when it is bound, and later a few at a time, in turn.
+    private static let callInterval: TimeAmount = .seconds(5)
+    private static let callsPerTurn: Int = 16
 
     private let rules: Live<ServerRules>
     private let directory: ClusterDirectory
@@ -42,6 +55,8 @@ final class LoopPorts {
     private var retries: [ListenPort: Scheduled<Void>] = [:]
     private var waiting: [ListenPort: [() -> Void]] = [:]
     private var isClosed = false
+    private var toCall: [ListenPort] = []
+    private var nextCalls: Scheduled<Void>?
     /// An attempt to bind a holder's port has succeeded or failed.
     var onBindResult: (PortHolder) -> Void = { _ in }
     var onForbiddenSource: (PortHolder, _ source: String) -> Void = { _, _ in }
@@ -71,15 +86,11 @@ final class LoopPorts {
         self.claimants[port, default: []].union(self.directory.firmHolder(of: port).map { [$0] } ?? [])
     }
 
-    /// Why binding a port failed; nil if it is bound or not wanted.
-    func problem(with port: ListenPort) -> String? {
-        if case .failed(let reason)? = self.table[port]?.state { reason } else { nil }
-    }
+    /// Why a port gets no connections; nil if it does, or is not wanted.
+    func problem(with port: ListenPort) -> String? { self.table[port]?.problem }
 
-    /// The ports that should be bound and are not, with the reason.
-    var problems: [ListenPort: String] {
-        self.table.compactMapValues { if case .failed(let reason) = $0.state { reason } else { nil } }
-    }
+    /// The ports that should get connections and do not, with the reason.
+    var problems: [ListenPort: String] { self.table.compactMapValues(\.problem) }
 
     func isListening(on port: ListenPort) -> Bool {
         if case .bound? = self.table[port]?.state { true } else { false }
@@ -105,7 +116,7 @@ final class LoopPorts {
 
     /// Calls `body` once a pending bind has succeeded or failed, or at once if there is none.
     func whenSettled(_ port: ListenPort, _ body: @escaping () -> Void) {
-        guard case .binding? = self.table[port]?.state else {
+        guard self.table[port]?.isSettled == false else {
             body()
             return
         }
@@ -168,7 +179,7 @@ final class LoopPorts {
             return
         }
         let binding = PortBinding(wanted.bind)
-        let address = binding.address ?? self.rules.current.bind.defaultAddress
+        let address: String = self.address(for: wanted)
         guard let place = try? SocketAddress(ipAddress: address, port: Int(port.number)) else {
             self.failed(port, wanted, "\(address) is not a valid listen address")
             return
@@ -177,6 +188,11 @@ final class LoopPorts {
         LocalListener.bind(place, isUDP: port.isUDP, inherited: inherited, environment: self.environment) {
             [weak self] end, source in
             guard let self else { return end.abandon() }
+            guard !(self.table[port]?.call?.comes(from: source) ?? false) else {
+                end.abandon()
+                self.table[port]?.call = nil
+                return self.conclude(port, diversion: nil)
+            }
             guard binding.admits(source) else {
                 end.abandon()
                 return self.onForbiddenSource(wanted.holder, source)
@@ -192,6 +208,10 @@ final class LoopPorts {
         }
     }
 
+    private func address(for wanted: PortListener) -> String {
+        PortBinding(wanted.bind).address ?? self.rules.current.bind.defaultAddress
+    }
+
     private func bound(_ port: ListenPort, _ wanted: PortListener, _ listener: LocalListener) {
         // The port may have changed its holder, or lost it, during the bind.
         guard let current = self.table[port], current.wanted == wanted, case .binding = current.state else {
@@ -201,8 +221,9 @@ final class LoopPorts {
         self.table[port]?.state = .bound(listener)
         self.attempts[port] = nil
         self.logger.info("mapped port is listening", metadata: self.metadata(port, wanted.holder))
-        self.settle(port)
-        self.onBindResult(wanted.holder)
+        self.table[port]?.isOnTrial = true
+        self.call(port)
+        self.planCalls()
     }
 
     private func failed(_ port: ListenPort, _ wanted: PortListener, _ reason: String) {
@@ -225,6 +246,44 @@ final class LoopPorts {
         }
         self.settle(port)
         self.onBindResult(wanted.holder)
+    }
+
+    // MARK: Other programs' DNAT
+
+    private func planCalls() {
+        guard self.nextCalls == nil, !self.table.isEmpty else { return }
+        self.nextCalls = self.environment.eventLoop.assumeIsolated().scheduleTask(in: Self.callInterval) { [weak self] in
+            guard let self else { return }
+            if self.toCall.isEmpty { self.toCall = Array(self.table.keys) }
+            for port in self.toCall.suffix(Self.callsPerTurn) where self.table[port]?.isSettled == true { self.call(port) }
+            self.toCall = self.toCall.dropLast(Self.callsPerTurn)
+            self.nextCalls = nil
+            self.planCalls()
+        }
+    }
+
+    private func call(_ port: ListenPort) {
+        guard let listening = self.table[port], case .bound = listening.state else { return }
+        guard !port.isUDP, let address = IPAddress(self.address(for: listening.wanted)),
+            let call = SelfCall(to: address, port: port.number)
+        else { return self.conclude(port, diversion: nil) }
+        self.table[port]?.call = call
+        self.environment.eventLoop.assumeIsolated().scheduleTask(in: SelfCall.patience) { [weak self, weak call] in
+            guard let self, let call, self.table[port]?.call === call else { return }
+            self.conclude(port, diversion: call.hasOpened ? PortProblem.text(diverted: "\(call.target)") : nil)
+        }
+    }
+
+    private func conclude(_ port: ListenPort, diversion: String?) {
+        guard let listening = self.table[port], listening.isOnTrial || listening.diversion != diversion else { return }
+        self.table[port]?.isOnTrial = false
+        self.table[port]?.diversion = diversion
+        if let diversion {
+            let metadata: Logger.Metadata = self.metadata(port, listening.wanted.holder).with("reason", diversion)
+            self.logger.warning("mapped port gets no connections", metadata: metadata)
+        }
+        self.settle(port)
+        self.onBindResult(listening.wanted.holder)
     }
 
     private func settle(_ port: ListenPort) {

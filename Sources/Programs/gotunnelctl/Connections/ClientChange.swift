@@ -60,6 +60,8 @@ final class ClientChange {
                 guard ContinuousClock.now >= deadline else { break }
                 throw Failure(
                     "\(subject) is saved, but not confirmed: \(Self.clean(reason)); see gotunnelctl status", exitCode: 75)
+            case .obstructed(let reason):
+                throw Failure("\(subject) is saved, but gets no connections: \(Self.clean(reason))", exitCode: 69)
             case .refused(let reason):
                 try executor.rollBack()
                 _ = try await self.admin.reload()

@@ -163,7 +163,7 @@ enum DaemonDiagnosis {
     private static func remedy(for exposure: ExposureStatus) -> String? {
         switch exposure.cause {
         case .portTaken?: return "set its remote_port to another port, or to 0 for a free one, and reload"
-        case .awaitsPort?: return "run gotunnelctl doctor on a controller"
+        case .awaitsPort?, .portDiverted?: return "run gotunnelctl doctor on a controller"
         case nil: return exposure.refusedBy.isEmpty ? "start \(exposure.target), or correct the exposure's target" : nil
         }
     }

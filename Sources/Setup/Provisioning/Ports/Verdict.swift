@@ -6,6 +6,8 @@ package enum Verdict: Equatable, Sendable {
     /// The outcome is not known yet, for the given reason.
     case pending(String)
     case refused(String)
+    /// It stays, and will work once an obstacle on a server is gone.
+    case obstructed(String)
 
     private static let unloaded = Verdict.refused("the client has not loaded it; does another file replace the list?")
 
@@ -21,6 +23,7 @@ package enum Verdict: Equatable, Sendable {
         }
         guard !refused.isEmpty else { return .works(warning: nil) }
         if exposure.cause == .awaitsPort { return .pending(reason) }
+        if exposure.cause == .portDiverted { return .obstructed(reason) }
         return accepted.isEmpty ? .refused(reason) : .works(warning: "it is refused by \(reason)")
     }
 
