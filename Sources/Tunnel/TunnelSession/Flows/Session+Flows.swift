@@ -41,7 +41,8 @@ extension Session {
         frame.writeInteger(FrameHeader(stream: id, type: .datagram, length: payload.readableBytes).packed)
         frame.writeImmutableBuffer(payload)
         let limit = isMemoryLow ? Self.leastDatagramQueue : self.configuration.datagramQueue
-        self.datagramCounts.drop(.queueFull, self.datagrams.append(frame, flow: id, limit: limit, now: now))
+        let arrival: DatagramQueue.Arrival = self.configuration.arrival(of: frame, flow: id, now: now)
+        self.datagramCounts.drop(.queueFull, self.datagrams.append(arrival, limit: limit))
     }
 
     package mutating func setIdleTimeout(_ timeout: Duration, ofFlow id: StreamID) { self.flows.setIdleTimeout(timeout, of: id) }

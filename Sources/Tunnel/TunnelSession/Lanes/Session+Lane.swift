@@ -18,15 +18,15 @@ extension Session {
 
     /// Queues an edge of a move behind the packets of its flow.
     package mutating func send(_ move: FlowMove, now: Instant) {
-        let dropped: Int = self.packets.queue.append(
-            move.frame(), flow: move.flow, limit: self.configuration.packetQueue, now: now)
+        let arrival: DatagramQueue.Arrival = self.configuration.arrival(of: move.frame(), flow: move.flow, now: now)
+        let dropped: Int = self.packets.queue.append(arrival, from: nil, limit: self.configuration.packetQueue)
         if dropped > 0 { self.packets.drops[.queueFull, default: 0] += dropped }
     }
 
     /// The packets that were queued before this time have arrived or been dropped: each went before the last answered PING, or
     /// was stale by then. It is mutating for the same reason as `upkeep`.
     package mutating func packetsSettled() -> Instant {
-        self.answeredPing.map { $0 + (.zero - self.configuration.datagramLifetime) } ?? .distantPast
+        self.answeredPing.map(self.configuration.oldestFresh) ?? .distantPast
     }
 
     package mutating func isResponsive(now: Instant) -> Bool { self.isAttached && !self.isSuspect(now: now) }

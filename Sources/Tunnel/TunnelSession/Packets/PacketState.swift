@@ -36,7 +36,7 @@ struct PacketState: Sendable {
     }
 
     var batch: Batch?
-    var queue = DatagramQueue()
+    var queue = PacketQueue()
     /// The drops since the driver last took them.
     var drops: [PacketDrop: Int] = [:]
     /// When a PING was sent because packets went out and nothing came back.

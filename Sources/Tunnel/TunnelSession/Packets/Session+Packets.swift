@@ -11,7 +11,8 @@ extension Session {
     package mutating func sendPacket(_ packet: Packet, isMemoryLow: Bool = false, now: Instant, pool: BufferPool? = nil) {
         let limit = isMemoryLow ? Self.leastPacketQueue : self.configuration.packetQueue
         let frame: ByteBuffer = packet.frame(in: pool.buffer(capacity: packet.frameLength))
-        let dropped = self.packets.queue.append(frame, flow: packet.flow, limit: limit, now: now)
+        let arrival: DatagramQueue.Arrival = self.configuration.arrival(of: frame, flow: packet.flow, now: now)
+        let dropped = self.packets.queue.append(arrival, from: PacketSender(packet), limit: limit)
         if dropped > 0 { self.packets.drops[.queueFull, default: 0] += dropped }
         self.probeIfQuiet(now: now)
     }
@@ -87,9 +88,10 @@ extension Session {
             self.packets.drops[.stale, default: 0] += batch.count
         }
         guard !self.packets.queue.isEmpty, self.sendRate?.isOpen(now: now) ?? true else { return nil }
-        while let next = self.packets.queue.popFirst() {
+        let oldest: Instant = self.configuration.oldestFresh(at: now)
+        while let next = self.packets.queue.popFirst(oldest: oldest) {
             pool?.give(next.frame)
-            guard now - next.since > self.configuration.datagramLifetime else {
+            guard next.since < oldest else {
                 self.sendRate?.spend(next.frame.readableBytes)
                 return next.frame
             }
