@@ -26,6 +26,16 @@ import TunnelWire
         #expect(status.reason?.hasPrefix("depends on c1, and does not reach c2, c3 at 192.0.2.2:17000, 192.0.2.3:17000;") == true)
     }
 
+    @Test mutating func aSecondLinkThatKeepsComingAndGoingIsNoRedundancy() {
+        var states: [RedundancyStatus.State] = []
+        for start in stride(from: 0, to: 80, by: 20) {
+            _ = self.status(at: start)
+            states.append(self.status(at: start + 10) { $0.direct = ["c1", "c3"] }.state)
+        }
+        #expect(states == [.redundant, .redundant, .redundant, .dependent])
+        #expect(self.status(at: 200) { $0.direct = ["c1", "c3"] }.state == .redundant)
+    }
+
     @Test mutating func whatTheOperatorHasMeantIsNoFinding() {
         _ = self.status(at: 0)
         #expect(self.status(at: 60) { $0.isWaived = true } == RedundancyStatus(.waived, controllers: ["c1"]))

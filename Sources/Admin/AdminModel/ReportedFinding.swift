@@ -9,6 +9,8 @@ package struct ReportedFinding: Codable, Sendable, Equatable {
 
     /// The subject of a server's finding that there are too many elections.
     package static let leadership = "leadership"
+    /// The subject of a finding that a worker's line loses packets, or keeps breaking.
+    package static let line = "line"
 
     /// Left out if it is about the daemon as a whole.
     package var subject: String?

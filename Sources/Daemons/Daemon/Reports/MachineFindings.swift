@@ -26,6 +26,13 @@ package enum MachineFindings {
 extension DaemonReport.Finding {
     package init(_ risk: ReportedFinding.Risk, _ message: String) { self.init(risk.rawValue, message) }
 
+    package init(losing percentage: Int, from sender: String, to receiver: String) {
+        self.init(
+            ReportedFinding.line,
+            "loses about \(percentage) % of the packets from \(sender) to \(receiver); look at the Wi-Fi, cables, routers and "
+                + "providers between them")
+    }
+
     package var risk: ReportedFinding.Risk? { ReportedFinding.Risk(rawValue: self.subject) }
 }
 

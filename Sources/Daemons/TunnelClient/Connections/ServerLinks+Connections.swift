@@ -43,6 +43,7 @@ extension ServerLinks: ServerConnectionOwner {
     func connection(_ connection: ServerConnection, began session: SessionDriver) {
         guard let peer = connection.peer else { return }
         self.failures[connection.endpoint] = nil
+        self.breaks.linked(to: peer.name, instance: peer.instance, now: self.now)
         self.recordNames(of: connection)
         self.plan.sessionBegan(
             connection.endpoint, server: peer.installation, name: peer.name, now: self.now, using: &self.rng)
@@ -76,6 +77,7 @@ extension ServerLinks: ServerConnectionOwner {
 
     func connectionResumed(_ connection: ServerConnection) {
         self.plan.linkBack(connection.endpoint, now: self.now)
+        if let peer = connection.peer { self.breaks.linked(to: peer.name, instance: peer.instance, now: self.now) }
         self.recordNames(of: connection)
         self.verifyCertificate(of: connection)
         self.sendClaims(to: connection)
@@ -86,6 +88,7 @@ extension ServerLinks: ServerConnectionOwner {
     }
 
     func connection(_ connection: ServerConnection, lostLink cause: LinkLoss) {
+        if cause.isInvoluntary, let peer = connection.peer { self.breaks.broke(to: peer.name, instance: peer.instance) }
         self.expectAnother()
         if let path = connection.path { self.opener.lost(path) }
         self.plan.linkLost(connection.endpoint, now: self.now, using: &self.rng)
@@ -211,6 +214,16 @@ extension ServerLinks: ServerConnectionOwner {
         var forwarded = Set(self.settings.forwards.map(\.service))
         if let node = self.settings.kubernetes, node.interceptsApiserver { forwarded.insert(ServiceSettings.apiserverName) }
         return services.contains { !$0.isHealthy && forwarded.contains($0.name) }
+    }
+}
+
+extension LinkLoss {
+    fileprivate var isInvoluntary: Bool {
+        switch self {
+        case .broken, .silent: true
+        case .closedByPeer(let close): close.code == .silent
+        case .closedHere: false
+        }
     }
 }
 

@@ -46,6 +46,7 @@ final class ServerLinks {
     var plan: LinkPlan
     var takeovers = Takeovers()
     var redundancy = RedundancyWatch()
+    var breaks = LinkBreaks()
     var directory: ServerDirectory
     private(set) var settings: ClientSettings
     private(set) var table: [Endpoint: ServerConnection] = [:] {

@@ -28,16 +28,35 @@ struct RedundancyWatch {
     /// Longer than a controller's restart, and than a few dials through a balancer.
     static let gracePeriod: Duration = .seconds(15)
 
+    /// So many spells of dependence within `memory` are flapping, if together they outlast the grace period.
+    private static let fewestSpells: Int = 4
+    private static let memory: Duration = .seconds(180)
+
     private var dependentSince: Instant?
+    /// Those that have ended, and that were too short to be reported.
+    private var spells: [ClosedRange<Instant>] = []
+
+    private var isFlapping: Bool {
+        self.spells.count >= Self.fewestSpells
+            && self.spells.reduce(.zero) { $0 + ($1.upperBound - $1.lowerBound) } >= Self.gracePeriod
+    }
 
     mutating func status(of links: Links, now: Instant) -> RedundancyStatus {
         let direct: [String] = links.direct.sorted()
+        if let start = self.dependentSince, direct.count > 1, now - start < Self.gracePeriod { self.spells.append(start...now) }
+        self.spells.removeAll { now - $0.upperBound > Self.memory }
         let since: Instant = self.dependentSince ?? now
         self.dependentSince = nil
         if links.isWaived { return RedundancyStatus(.waived, controllers: direct) }
+        let flapping = RedundancyStatus(
+            .dependent, controllers: direct,
+            reason: "depends on one controller again and again, because its second link does not last; look at its line, and at "
+                + "the other controllers' logs")
+        if direct.count > 1, self.isFlapping { return flapping }
         if direct.count > 1 { return RedundancyStatus(.redundant, controllers: direct) }
         guard links.announced.count > 1, links.wanted > 1 else { return RedundancyStatus(.unchecked, controllers: direct) }
         self.dependentSince = since
+        if self.isFlapping, now - since < Self.gracePeriod { return flapping }
         var status = RedundancyStatus(
             now - since < Self.gracePeriod ? .pending : .dependent, controllers: direct, reason: Self.reason(links))
         status.sharedAddress = (links.sharedAddress ?? links.unannounced) == nil ? nil : true

@@ -48,6 +48,7 @@ final class WorkerReporter {
     private static func findings(of worker: ClientLoop) -> [DaemonReport.Finding] {
         var findings: [DaemonReport.Finding] = []
         if worker.links.takeovers.areRecurring(at: worker.links.now) { findings.append(.init("name", Takeovers.explanation)) }
+        findings += Self.findings(aboutLineOf: worker.links)
         let redundancy: RedundancyStatus = worker.links.reviewRedundancy()
         if redundancy.state == .dependent, let reason = redundancy.reason { findings.append(.init(.redundancy, reason)) }
         if let problem = worker.port?.problem { findings.append(.init("client.listen", problem)) }
@@ -60,6 +61,16 @@ final class WorkerReporter {
             findings.append(.init("forward \(forward.listen.address) to \(forward.service)", problem))
         }
         return findings
+    }
+
+    private static func findings(aboutLineOf links: ServerLinks) -> [DaemonReport.Finding] {
+        let losses: [DaemonReport.Finding] = links.connections.compactMap { connection in
+            connection.session?.measureLoss(pings: 4).map {
+                .init(losing: $0, from: links.settings.name, to: connection.peer?.name ?? "")
+            }
+        }
+        let breaks: DaemonReport.Finding? = links.breaks.problem(now: links.now).map { .init(ReportedFinding.line, $0) }
+        return [breaks, losses.first].compactMap(\.self)
     }
 }
 

@@ -177,11 +177,9 @@ final class ClientSession: SessionDelegate {
         let measurements = self.driver.measurements
         link.details.toWorker = measurements.sent
         link.details.fromWorker = measurements.received
-        link.details.report = self.report
-        if let lead = self.clock?.lead(over: Timestamp.now().milliseconds, now: BootClock.now) {
-            let finding: DaemonReport.Finding = RemoteClock.finding(lead: lead, over: self.dependencies.directory.name)
-            link.details.report = DaemonReport(findings: [finding] + self.report.findings, paths: self.report.paths)
-        }
+        let own: [DaemonReport.Finding] = self.findings()
+        link.details.report =
+            own.isEmpty ? self.report : DaemonReport(findings: own + self.report.findings, paths: self.report.paths)
         link.details.isForwarded = self.isForwarded
         return SessionSample(
             name: self.name, version: self.software, address: self.address,
@@ -190,6 +188,16 @@ final class ClientSession: SessionDelegate {
                     received: total.received - min(total.received, before.received),
                     sent: total.sent - min(total.sent, before.sent)),
             link: self.holdsName ? link : nil, isSeen: state.isAttached)
+    }
+
+    /// What the client cannot see by itself.
+    private func findings() -> [DaemonReport.Finding] {
+        let server: String = self.dependencies.directory.name
+        let clock: DaemonReport.Finding? = self.clock?.lead(over: Timestamp.now().milliseconds, now: BootClock.now).map {
+            RemoteClock.finding(lead: $0, over: server)
+        }
+        let loss: DaemonReport.Finding? = self.driver.measureLoss(pings: 1).map { .init(losing: $0, from: server, to: self.name) }
+        return [clock, loss].compactMap(\.self)
     }
 
     /// Whether a relayed stream can be delivered to this client now.

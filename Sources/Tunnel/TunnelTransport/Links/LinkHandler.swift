@@ -40,6 +40,8 @@ final class LinkHandler: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private weak var owner: (any LinkOwner)?
+    /// Nil until someone asks for the line's losses.
+    var lossWatch: LossWatch?
     private var context: ChannelHandlerContext?
     private var joined: ByteBuffer
     private var isJoinedWritten = false

@@ -1,3 +1,4 @@
+import NIOCore
 import Support
 import TunnelSession
 import TunnelWire
@@ -70,6 +71,23 @@ extension SessionDriver {
     /// The measurements of the last ten minutes; nil for a direction that has not been busy.
     package var measurements: (sent: PathMeasurement?, received: PathMeasurement?) {
         self.metering?.history.measurements(at: .now()) ?? (nil, nil)
+    }
+
+    /// The percentage that the line loses of what this end sends; nil unless it is lossy. It is measured from call to call.
+    /// - Parameter pings: how many to send within `LossWatch.interval` if the sample is too small.
+    package func measureLoss(pings: Int) -> Int? {
+        let now: Instant = self.environment.now
+        guard let link = self.link else { return nil }
+        for number in 0..<pings where link.lossWatch?.wantsPings ?? false {
+            self.environment.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(LossWatch.interval * number / pings)) {
+                [weak self] in self?.probe()
+            }
+        }
+        if let last = link.lossWatch?.last, now - last.time < LossWatch.interval { return link.lossWatch?.percentage }
+        guard let reading = link.complete(LinkReading(time: now)) else { return nil }
+        link.lossWatch = link.lossWatch ?? LossWatch(reading)
+        link.lossWatch?.add(reading, isLimitedByLoss: self.measurements.sent?.throughput.bottleneck == .loss)
+        return link.lossWatch?.percentage
     }
 
     func meterIfBusy() {
