@@ -2,11 +2,12 @@
 title: Workers crash and reboot
 
 topology: {network: namespaces, servers: 3, clients: 2}
+streams: {count: 20, via: forward_and_mapped}
 
 duration: 80s
 faults:
-  - {do: kill, who: worker-2, every: 25s, first: 2s, for: 1s}
-  - {do: reboot, who: worker-2, every: 25s, first: 14s, for: 3s}
+  - {do: kill, who: worker-1, every: 25s, first: 2s, for: 1s}
+  - {do: reboot, who: worker-1, every: 25s, first: 14s, for: 3s}
 
 expectations:
   failed_new: 12%              # requests of the worker that is down

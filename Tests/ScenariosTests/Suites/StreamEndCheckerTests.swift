@@ -30,6 +30,23 @@ struct StreamEndCheckerTests {
         }
     }
 
+    @Test(arguments: [("controller-1", false), ("worker-1", false), ("apiserver-1", true)])
+    func anOrderlyEndAfterAKillIsHarm(victim: String, holds: Bool) {
+        var run = StreamRun("kill", .noHarm)
+        run.history.faults[0].victims = [victim]
+        run.streams(on: 1, .reset, at: 110.5)
+        #expect(run.outcome == .held)
+        run.streams(on: 1, .eof, at: 110.5)
+        #expect(run.outcome == (holds ? .held : .broken))
+    }
+
+    @Test func anOrderlyEndAtABackendIsHarm() {
+        var (run, backends) = (StreamRun("kill", .noHarm), BackendStats())
+        backends.eof = 1
+        run.history.backends = backends
+        #expect(run.failures.contains("a backend got a FIN"))
+    }
+
     @Test func aStreamOnAnotherServerMustSurvive() {
         var run = self.run(.resetWithin)
         run.streams(on: 1, .reset, at: 110.5)

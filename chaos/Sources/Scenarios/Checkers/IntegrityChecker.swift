@@ -15,12 +15,23 @@ enum IntegrityChecker {
             "\(run.clock(harm.t)) \(harm.who) \(harm.kind.rawValue), HTTP/\(harm.http): "
                 + "\(harm.count ?? 1) \(harm.harm?.rawValue ?? "wrong"): \(harm.why ?? "no reason")"
         }
+        let truncated: [String] = self.truncated(run.history)
         // A reset stream is intact only up to the reset, so the counts mislead without this.
         let resets = run.openedStreams > 0 ? "; \(run.brokenStreams.count) of \(run.openedStreams) long streams were reset" : ""
         return .of(
-            expectation, holds: harms.isEmpty && again.isEmpty,
-            "\(count(.lost)) lost, \(count(.repeated) + again.count) repeated, \(count(.reordered)) reordered, "
-                + "\(count(.corrupt)) corrupt\(resets)", details + again)
+            expectation, holds: harms.isEmpty && again.isEmpty && truncated.isEmpty,
+            "\(count(.lost) + truncated.count) lost, \(count(.repeated) + again.count) repeated, \(count(.reordered)) reordered, "
+                + "\(count(.corrupt)) corrupt\(resets)", details + again + truncated)
+    }
+
+    /// The `streams` that ended in order before their last byte. Only a backend that is killed closes its own sockets so.
+    private static func truncated(_ history: History) -> [String] {
+        let ofBackends: [FaultRecord] = history.faults.filter { $0.victims.contains { $0.hasPrefix("apiserver-") } }
+        let cutShort: [StreamRecord] = history.streams.filter { stream in
+            stream.end == .eof && !ofBackends.contains { $0.affects(stream.server) }
+        }
+        return cutShort.map { "a stream on \($0.server ?? "no server") ended with a FIN instead of a reset" }
+            + Array(repeating: "a backend got a FIN instead of a reset", count: history.backends?.eof ?? 0)
     }
 
     /// Requests accepted twice without either server noticing: by two servers, or by one that restarted in between.
