@@ -22,6 +22,8 @@ package struct Inquiry: Codable, Sendable, Equatable {
         case diagnose
         /// Send the probes, if their way is the tunnel or the CNI's overlay.
         case send
+        /// Call the Services that the probes name, as a pod would.
+        case use
         /// Begin to trace the probe. The trace ends by itself unless it is read.
         case watch
         /// Report what has become of the probe.
@@ -38,7 +40,7 @@ package struct Inquiry: Codable, Sendable, Equatable {
 
     package var action: Action
     package var probes: [Probe]
-    /// How long `send` waits for an answer.
+    /// How long `send` or `use` waits for an answer.
     package var milliseconds: Int?
     /// The name of the server that `dial` is about.
     package var server: String?

@@ -19,14 +19,18 @@ package struct Probe: Codable, Hashable, Sendable {
             /// A reset or "port unreachable" has come back, from the target or from a rule on the way.
             case refused
             case failed
+            /// No rule on the sender leads that Service's address to a pod.
+            case untranslated
             /// Nothing was sent.
             case untried
         }
 
         package var result: Result
         package var reason: String?
+        /// For a Service: an endpoint to which the sender's rules lead it.
+        package var endpoint: String?
 
-        private enum CodingKeys: String, CodingKey { case result, reason }
+        private enum CodingKeys: String, CodingKey { case result, reason, endpoint }
 
         package init(_ result: Result, _ reason: String? = nil) {
             self.result = result
@@ -78,6 +82,9 @@ package struct TraceReport: Codable, Sendable, Equatable {
         package var isForeignRule: Bool = false
         /// The rule is, or may be, in a chain with which a CNI enforces NetworkPolicies.
         package var isNetworkPolicy: Bool = false
+
+        /// A CNI makes its routes and devices again when it starts.
+        package static let restartOfCNI = "restart the CNI's pod there, or with k3s the agent"
 
         private enum CodingKeys: String, CodingKey { case cause, remedy, isForeignRule, isNetworkPolicy }
 

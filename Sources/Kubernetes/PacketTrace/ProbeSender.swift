@@ -15,6 +15,8 @@ package struct ProbeSender: Sendable {
     package var open: @Sendable (_ family: CInt, __socket_type, _ transport: CInt) -> CInt = {
         socket($0, CInt($1.rawValue | SOCK_CLOEXEC.rawValue), $2)
     }
+    /// The hop limit with which a packet passes this machine's rules, and ends at the next router. A pod's needs one more.
+    package var hopsToOwnRules: CInt = 1
     /// Takes a connected socket over, and goes on with it.
     package var conversation: (@Sendable (CInt) async -> Probe.Outcome)?
 
@@ -63,6 +65,37 @@ package struct ProbeSender: Sendable {
         if outcome.result == .answered, let conversation { return await conversation(descriptor) }
         close(descriptor)
         return outcome
+    }
+
+    /// Sends one datagram to the probe's address, and returns the start of the answer.
+    func ask(_ request: [UInt8], at probe: Probe) async -> (reply: [UInt8], outcome: Probe.Outcome) {
+        guard let target = try? SocketAddress(ipAddress: probe.address, port: Int(probe.port)),
+            case let descriptor = self.open(target.protocol.rawValue, SOCK_DGRAM, 0), descriptor >= 0
+        else { return ([], Probe.Outcome(.untried, "cannot open a socket")) }
+        defer { close(descriptor) }
+        guard target.withSockAddr({ connect(descriptor, $0, socklen_t($1)) }) == 0 else { return ([], Self.outcome(errno)) }
+        return await self.ask(request, on: descriptor)
+    }
+
+    /// The same on a socket that is connected.
+    package func ask(_ request: [UInt8], on descriptor: CInt) async -> (reply: [UInt8], outcome: Probe.Outcome) {
+        guard Glibc.send(descriptor, request, request.count, CInt(MSG_DONTWAIT | MSG_NOSIGNAL)) >= 0 else {
+            return ([], Self.outcome(errno))
+        }
+        guard await self.wait(for: POLLIN, on: descriptor, until: .now + self.timeout) else { return ([], Self.silence) }
+        var reply = [UInt8](repeating: 0, count: 64)
+        return recv(descriptor, &reply, reply.count, CInt(MSG_DONTWAIT)) < 0
+            ? ([], Self.outcome(errno)) : (reply, Self.outcome(0))
+    }
+
+    package static func localAddress(of descriptor: CInt) -> HostPort? {
+        var storage = sockaddr_in6()
+        var size = socklen_t(MemoryLayout<sockaddr_in6>.size)
+        return withUnsafeMutableBytes(of: &storage) { bytes in
+            guard getsockname(descriptor, bytes.bindMemory(to: sockaddr.self).baseAddress, &size) == 0 else { return nil }
+            let address = IPAddress(packed: size == MemoryLayout<sockaddr_in>.size ? bytes[4..<8] : bytes[8..<24])
+            return address.flatMap { HostPort(host: .address($0), port: Int(bytes[2]) << 8 | Int(bytes[3])) }
+        }
     }
 
     package static func bind(_ descriptor: CInt, to source: String) -> Bool {

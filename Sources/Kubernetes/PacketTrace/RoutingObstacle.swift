@@ -32,16 +32,24 @@ extension TraceReport.Obstacle {
             self.init("its source is also that machine's own address", remedy: "find \(packet.source) in ip address there")
         } else if isRefused, let detour = Self(divertingFrom: packet.source, Route.Flow(), interfaces: interfaces) {
             self.init("rp_filter drops it, because \(detour.cause)", remedy: detour.remedy)
+        } else if isRefused, KnownInterface.named(input.name)?.purpose == .overlay, Self.hasOnlyDefaultRoute(to: packet.source) {
+            self.init(
+                "rp_filter drops it, because the CNI's route to \(packet.source) by \(input.name) is missing",
+                remedy: Self.restartOfCNI)
         } else if isRefused, back?.interface != input.index {
             let way: String = back?.interface.flatMap { interfaces[$0] }.map { "leads by \($0.name)" } ?? "is missing"
+            // A looser filter would let it in, and the answer would still take the wrong way.
             self.init(
                 "rp_filter drops it, because the route back to \(packet.source) \(way)",
-                remedy:
-                    "correct that route, or set the sysctl net.ipv4.conf.\(input.name.replacing(".", with: "/")).rp_filter to 2 there"
-            )
+                remedy: "correct that route there, so that it leads by \(input.name)")
         } else {
             self.init("routing discards it", remedy: "see \(command) there")
         }
+    }
+
+    private static func hasOnlyDefaultRoute(to address: IPAddress) -> Bool {
+        // A lookup fails where there is not even that.
+        (try? Route.lookUp(address, showsEntry: true))?.destination.length ?? 0 <= 1
     }
 
     /// Nil unless the default route of another table, as of a VPN's exit node, hides the main table's route to the address.

@@ -78,8 +78,9 @@ package struct Examination: Sendable {
         let validity = DaemonDiagnosis.configuration(
             problems: self.configuration.problems, notices: self.configuration.notices, isDecoded: settings != nil,
             isRoot: self.environment.userID == 0)
-        async let server = self.examine(settings?.server)
-        async let client = self.examine(settings?.client)
+        let unused: Role? = await UnusedSection.role(in: self.configuration, timeout: self.timeout)
+        async let server = self.examine(unused == .server ? nil : settings?.server)
+        async let client = self.examine(unused == .client ? nil : settings?.client)
         var sections: [DoctorReport.Section] = await server + [client].compactMap(\.self)
         guard !sections.isEmpty else {
             return [
@@ -94,10 +95,7 @@ package struct Examination: Sendable {
     private func examine(_ settings: ServerSettings?) async -> [DoctorReport.Section] {
         guard let settings else { return [] }
         let daemon = await self.daemon(.server, settings.admin)
-        // The check `daemon` reports a server that does not answer.
-        let fleet: Fleet? =
-            !self.scope.isForServer && daemon.server != nil
-            ? try? await Fleet(AdminClient(socket: daemon.socket, timeout: self.timeout)) : nil
+        let (fleet, unlisted): (Fleet?, [Finding]) = await self.fleet(of: daemon)
         // The check `configuration` reports why they cannot be read.
         let credentials = try? settings.credentials(in: self.environment)
         let local = Set(IPAddress.ofThisMachine)
@@ -114,6 +112,7 @@ package struct Examination: Sendable {
             (credentials?.expiries ?? []).map(Expiry.init) + ExpiryProbe.expiries(settings, files: self.environment.files)
 
         var findings: [Finding] = [DaemonDiagnosis.daemon(daemon)] + (await self.nextStart(daemon, FirewallNeeds(settings)))
+        findings += unlisted
         findings += self.limits(daemon, settings.stateDirectory, clientLimit: settings.limits.clients)
         findings += MachineDiagnosis.expiry(expiries, isComplete: credentials != nil, now: .now())
         var diagnosis: ServerDiagnosis = await ServerDiagnosis(
@@ -128,21 +127,31 @@ package struct Examination: Sendable {
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
         let tracer = Tracer(name: settings.name, fleet: fleet, needs: FirewallNeeds(settings), timeout: self.timeout)
         let traced: TracedFindings = await tracer.explain(findings, limit: self.scope.traceLimit)
-        let overlay = OverlayDiagnosis(await self.overlayTrial(by: settings.hasNodeNetwork ? fleet : nil))
+        let (overlay, untried) = await self.overlayTrial(by: settings.hasNodeNetwork ? fleet : nil)
         let own = DoctorReport.Section(
             config: self.configuration.path, role: daemon.role.rawValue, name: settings.name,
-            checks: traced.result + overlay.findings(besides: traced.culprits))
+            checks: traced.result + overlay.findings(besides: traced.culprits) + untried)
         guard self.scope.isComplete else { return [own] }
-        guard let fleet else { return [FleetSummary.unasked(own)] }
+        guard let fleet else { return [unlisted.isEmpty ? FleetSummary.unasked(own) : own] }
         var summary = FleetSummary(own: own, culprits: traced.culprits + overlay.culprits, machines: fleet.machines)
         summary.answers = await fleet.diagnoses(of: summary.toAsk, within: self.timeout * 24)
         return summary.sections
     }
 
     /// Empty unless every Node is to be tried. It follows the traces, because a daemon runs only a few at a time.
-    private func overlayTrial(by fleet: Fleet?) async -> OverlayTrial {
-        // The check `daemon` reports a server that does not answer, or is older.
-        (self.scope.isComplete ? try? await fleet?.admin.tryOverlay() : nil) ?? OverlayTrial()
+    private func overlayTrial(by fleet: Fleet?) async -> (OverlayDiagnosis, failure: [Finding]) {
+        guard self.scope.isComplete, let fleet else { return (OverlayDiagnosis(OverlayTrial()), []) }
+        do { return (OverlayDiagnosis(try await fleet.admin.tryOverlay()), []) } catch {
+            return (OverlayDiagnosis(OverlayTrial()), [Finding(.nodes, without: "the overlay", error)])
+        }
+    }
+
+    /// Nil if this run may ask no other machine.
+    private func fleet(of daemon: DaemonFacts) async -> (Fleet?, failure: [Finding]) {
+        guard !self.scope.isForServer, daemon.server != nil else { return (nil, []) }
+        do { return (try await Fleet(AdminClient(socket: daemon.socket, timeout: self.timeout)), []) } catch {
+            return (nil, [Finding(.daemon, without: "the other machines", error)])
+        }
     }
 
     /// - Parameter isUnrouted: a fault says that this controller has no route to any other.
@@ -157,28 +166,41 @@ package struct Examination: Sendable {
         findings += FleetDiagnosis.findings(
             daemon, unhealthy: await MachineProbe.rows(of: "exposures", matching: "healthy=false", daemon, timeout: self.timeout))
         findings += ReportDiagnosis.workers(
-            await MachineProbe.rows(of: "workers", matching: "findings=true", daemon, timeout: self.timeout))
+            await MachineProbe.rows(of: "workers", matching: "findings=true", daemon, timeout: self.timeout),
+            isRunning: daemon.server != nil)
         findings += ReportDiagnosis.peers(daemon) + ReportDiagnosis.versions(daemon)
-        findings += PathDiagnosis.findings(await self.paths(of: daemon), role: .server)
+        let paths: (rows: [RouteRow], failure: [Finding]) = await self.paths(of: daemon)
+        findings += PathDiagnosis.findings(paths.rows, role: .server) + paths.failure
         var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
         node.fleet = fleet
         node.egress = egress
-        node.mappedPorts = await NeighbourProbe.mappedPorts(of: daemon, bind: "\(settings.exposures.bind)", timeout: self.timeout)
+        do {
+            let bind = "\(settings.exposures.bind)"
+            node.mappedPorts = try await NeighbourProbe.mappedPorts(of: daemon, bind: bind, timeout: self.timeout)
+        } catch {
+            findings.append(Finding(.firewall, without: "the mapped ports", error))
+        }
         findings += TakenPort.findings(among: node.mappedPorts)
         if isUnrouted { return findings + (await node.findings(lacking: "a route to the other controllers")) }
         if daemon.server?.lacksState ?? false { return findings + (await node.findings(lacking: "the cluster's state")) }
         // Where the server's own kubeconfig fails, kubectl would only wait.
-        async let hazards: [Finding]? = cluster.nodes.isEmpty ? nil : self.hazards(.server)?.controllerFindings()
-        async let kubelets: [Finding]? = self.hazards(.server)?.kubeletFindings(cluster, limit: self.scope.isComplete ? .max : 3)
+        async let administered: [Finding] = self.hazards(.server) { [scope] examination in
+            async let hazards: [Finding] = cluster.nodes.isEmpty ? [] : examination.controllerFindings()
+            async let pulse: [Finding] = scope.isComplete ? examination.pulseFindings(cluster) : []
+            return await examination.kubeletFindings(cluster, limit: scope.isComplete ? .max : 3) + hazards + pulse
+        }
         findings += await node.findings(cluster: cluster)
-        // A script may run a plain `doctor` before a new Node has its CNI.
-        findings += ClusterDiagnosis.readiness(cluster, as: self.scope.isComplete ? .fault : .warning)
-        return findings + (await kubelets ?? []) + (await hazards ?? [])
+        return findings + ClusterDiagnosis.readiness(cluster, isComplete: self.scope.isComplete) + (await administered)
     }
 
-    private func hazards(_ role: Role) -> HazardExamination? {
-        HazardExamination(role, configuration: self.configuration.path, timeout: self.timeout)
+    private func hazards(_ role: Role, _ examine: @Sendable (HazardExamination) async -> [Finding]) async -> [Finding] {
+        do {
+            let examination = try HazardExamination(role, configuration: self.configuration.path, timeout: self.timeout)
+            return if let examination { await examine(examination) } else { [] }
+        } catch {
+            return [Finding(.kubernetes, without: "what init or join has set up", error)]
+        }
     }
 
     private func examine(_ settings: ClientSettings?) async -> DoctorReport.Section? {
@@ -196,7 +218,7 @@ package struct Examination: Sendable {
         }
         let isCutOff: Bool = links.hasFault && !diagnosis.reachesAServer
 
-        let paths: [RouteRow] = await self.paths(of: daemon)
+        let (paths, unknownPaths): ([RouteRow], [Finding]) = await self.paths(of: daemon)
         let usesPort: Bool = settings.isDialled || paths.contains { $0.via == .listener }
         var node: NodeExamination = self.node(
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory, usesPort: usesPort)
@@ -219,8 +241,8 @@ package struct Examination: Sendable {
             async let worker: [Finding] = self.worker(settings.kubernetes, daemon, callBack: callBack)
             findings += DaemonDiagnosis.services(daemon)
             findings += await node.findings()
-            findings += await worker + (self.hazards(.client)?.workerFindings(daemon) ?? [])
-            findings += PathDiagnosis.findings(paths, role: .client)
+            findings += await worker + self.hazards(.client) { await $0.workerFindings(daemon) }
+            findings += PathDiagnosis.findings(paths, role: .client) + unknownPaths
         }
         findings += self.tuning(daemon, settings.congestionControl, settings.stateDirectory)
         let tracer = Tracer(
@@ -244,10 +266,13 @@ package struct Examination: Sendable {
             isForController: self.scope.isForServer)
     }
 
-    private func paths(of daemon: DaemonFacts) async -> [RouteRow] {
-        guard daemon.status != nil else { return [] }
-        // The check `daemon` reports a daemon that does not answer.
-        return (try? await AdminClient(socket: daemon.socket, timeout: self.timeout).routes())?.filter { $0.kind == .path } ?? []
+    private func paths(of daemon: DaemonFacts) async -> (rows: [RouteRow], failure: [Finding]) {
+        guard daemon.status != nil else { return ([], []) }
+        do {
+            return (try await AdminClient(socket: daemon.socket, timeout: self.timeout).routes().filter { $0.kind == .path }, [])
+        } catch {
+            return ([], [Finding(.paths, without: "the paths", error)])
+        }
     }
 
     private func daemon(_ role: Role, _ admin: AdminSettings) async -> DaemonFacts {

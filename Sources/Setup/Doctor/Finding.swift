@@ -62,6 +62,11 @@ extension Finding {
     /// The name of the machine that it may be about.
     var owner: String? { self.machine ?? self.subject }
 
+    /// A check that could not run.
+    init(_ check: Check, without what: String, _ error: any Error) {
+        self.init(check, .skipped, "\(what) could not be checked: \(error)")
+    }
+
     /// The same finding in other words.
     func reworded(_ status: Status, about subject: String?, _ message: String, remedy: String?) -> Finding {
         var finding = Finding(self.check, status, about: subject, message, remedy: remedy)

@@ -10,10 +10,10 @@ struct HazardExamination: Sendable {
     private let existing: Installation
     private let timeout: Duration
 
-    /// Nil unless `init` or `join` has set this configuration up with the node network, and this user can read that.
-    init?(_ role: Role, configuration path: String, timeout: Duration) {
+    /// Nil unless `init` or `join` has set this configuration up with the node network.
+    init?(_ role: Role, configuration path: String, timeout: Duration) throws {
         guard let machine = Machine(withConfiguration: path, of: role),
-            let existing = try? Installation.inspect(role, on: machine),
+            case let existing = try Installation.inspect(role, on: machine),
             existing.record?.nodeNetwork != nil
         else { return nil }
         self.existing = existing
@@ -38,6 +38,18 @@ struct HazardExamination: Sendable {
         let reason: String =
             result == nil ? "kubectl has not finished in time" : "kubectl has failed, or printed more than 16 MiB"
         return findings + [Finding(.kubernetes, .skipped, "what a distant Node breaks was not checked: \(reason)")]
+    }
+
+    func pulseFindings(_ cluster: ClusterFacts) async -> [Finding] {
+        let ready = Set<String>(cluster.nodes.filter(\.isReady).map(\.name))
+        guard !ready.isEmpty else { return [] }
+        let subject = "the cluster's pods and leaders"
+        do {
+            return try await ClusterPulse.read(self.existing).map { PulseDiagnosis.findings($0, ready: ready) }
+                ?? [Finding(.kubernetes, .skipped, "\(subject) need an administrator's kubeconfig")]
+        } catch {
+            return [Finding(.kubernetes, without: subject, error)]
+        }
     }
 
     /// Has the apiserver itself reach kubelets that have answered this machine.

@@ -4,6 +4,7 @@ import Kubernetes
 import Netlink
 import Provisioning
 import Settings
+import Support
 
 /// The checks of a machine's pods, and of the other software on it.
 struct NodeExamination: Sendable {
@@ -62,13 +63,16 @@ struct NodeExamination: Sendable {
             let offline: [String] = self.daemon.server?.workers.offlineNames ?? []
             facts.others.removeAll { $0.worker.map(offline.contains) ?? false }
             findings = NodeNetworkDiagnosis.findings(facts, role: self.daemon.role) + findings
+            if let failure = facts.kernelFailure {
+                findings.append(Finding(.nodes, .skipped, "the interfaces and routes could not be read: \(failure)"))
+            }
             findings += EntryDiagnosis.roles(self.daemon.status?.process.interfaces ?? [])
             findings += EntryDiagnosis.forwarding(isOffOn: facts.unforwarded, among: self.daemon.podInterfaces)
             if isUp, self.daemon.role == .server || facts.isOrdinaryNode, let listing {
                 findings += EntryDiagnosis.findings(
                     OverlayPortProbe.openPorts(self.daemon.status?.process.interfaces ?? [], in: listing))
             }
-            if isUp { findings += await self.reachFindings(facts, nodes: nodes, cluster: cluster) }
+            if isUp { findings += await self.trafficFindings(facts, nodes: nodes, cluster: cluster, listing) }
         }
         if let egress { findings += EgressDiagnosis.findings(egress, daemon: self.daemon) }
         if let cluster {
@@ -97,6 +101,37 @@ struct NodeExamination: Sendable {
         probe.only = name
         let nodes: [NodeHealth] = await probe.facts()
         return NodeHealthDiagnosis.rows(nodes, total: nodes.count)
+    }
+
+    private func trafficFindings(
+        _ facts: NodeNetworkFacts, nodes: [NodeHealth], cluster: ClusterFacts?, _ listing: FirewallListing?
+    ) async -> [Finding] {
+        async let reach: [Finding] = self.reachFindings(facts, nodes: nodes, cluster: cluster)
+        async let proxy: KubeProxyFacts = KubeProxyProbe(timeout: self.timeout).facts(listing)
+        guard let cluster, let fleet else { return await reach + proxy.findings }
+        let dns: [Finding] = ServiceDiagnosis.dns(in: cluster, as: self.scope.isComplete ? .fault : .warning)
+        return await dns + self.serviceFindings(nodes, in: cluster, of: fleet, own: facts.internalIP) + reach + proxy.findings
+    }
+
+    /// - Parameter own: this controller's InternalIP.
+    private func serviceFindings(
+        _ nodes: [NodeHealth], in cluster: ClusterFacts, of fleet: Fleet, own: IPAddress?
+    ) async -> [Finding] {
+        let online: [NodeRow] = fleet.machines.filter { $0.role != .other && $0.state == .online }
+        let byAddress: [String?: String] = Dictionary(online.map { ($0.nodeAddress, $0.name) }) { first, _ in first }
+        let names = Set<String>(online.map(\.name))
+        var senders: [String: String?] = [:]
+        for node in nodes.map(\.node) {
+            let daemon: String? = names.contains(node.name) ? node.name : node.internalIPv4.flatMap { byAddress["\($0)"] }
+            if own != nil, node.internalIPv4 == own {
+                senders.updateValue(nil, forKey: node.name)
+            } else if let daemon {
+                senders[node.name] = daemon
+            }
+        }
+        let plan: [[ServiceUse]] = ServiceProbe.plan(for: nodes, senders: senders, among: cluster.services, now: .now())
+        return ServiceDiagnosis.findings(
+            await ServiceProbe(timeout: self.timeout).run(plan, by: fleet, from: nodes.first?.sourcePod))
     }
 
     /// The connections that others open: the workers' from a controller, and a controller's from a worker.

@@ -6,10 +6,7 @@ package struct KubeletAccess: Sendable {
 
     /// Nil unless an administrator's kubeconfig is at hand, and the apiserver accepts it.
     package init?(_ existing: Installation) async {
-        var apiserver: SetupRecord.Apiserver? = existing.record?.apiserver
-        // A controller that has joined has no kubeconfig in its record, but k3s and RKE2 write one on each server.
-        if let file = ClusterAccess.kubeconfigOfDistribution(for: existing) { apiserver?.kubeconfig = file }
-        guard let kubectl = (try? ClusterAccess(existing.machine, apiserver: apiserver))?.kubectl,
+        guard let kubectl = (try? ClusterAccess(ofController: existing))?.kubectl,
             (try? await kubectl.run("auth", "can-i", "get", "nodes", "--subresource=proxy", "--request-timeout=5s"))?.hasPrefix(
                 "yes") ?? false
         else { return nil }

@@ -60,6 +60,15 @@ def test_the_kernels_routing_is_named(site, machine, change, undo, cause):
     assert [(name, text.partition(";")[0]) for name, text in found] == [(machine, cause)]
 
 
+@pytest.mark.parametrize("rp_filter", [0, 1])
+def test_the_overlays_lost_route_leads_to_the_cni_and_not_to_rp_filter(site, rp_filter):
+    route = site.shell("w2", f"ip route show {PODS['c1']}.0/24").strip()
+    sysctl = "sysctl -w net.ipv4.conf.all.rp_filter="
+    with site.changed("w2", f"{sysctl}{rp_filter}; ip route delete {route}", f"{sysctl}0; ip route add {route}"):
+        said = " ".join(site.problems())
+    assert "restart the CNI's pod" in said and ".rp_filter" not in said, said
+
+
 @pytest.mark.long
 def test_a_vpns_table_that_hides_the_pods_routes_is_named_and_its_remedy_works(site):
     vpn = ("ip link add vpn up type bridge; ip route add default dev vpn table 52; "

@@ -1,6 +1,7 @@
 """Under default settings, nothing looks complete or healthy that is not, and nothing that works is closed."""
 
 import os
+import shutil
 import signal
 import socket
 import time
@@ -101,3 +102,47 @@ def test_a_client_starts_on_a_disk_that_has_stopped_writing(pair):
     finally:
         pair.children.kill("w1")
         run("umount", disk)
+
+
+def test_a_service_leads_to_one_workers_mapped_port_which_no_other_may_take(pair):
+    c1, (mapped, forwarded) = pair.controllers[0], free_ports(2)
+    c1.drop_in(f"exposures: {{ports: ['{mapped - 1}-{mapped}']}}")
+    pair.run(c1, "reload")
+    home, laptop = pair.worker("home"), pair.worker("laptop")
+    with socket.create_server((LOOPBACK, 0)) as listener:
+        target = listener.getsockname()[1]
+        pair.run(home, "expose", target, "--port", mapped, "--name", "ssh")
+        assert "the mapped port of ssh on home" in pair.run(c1, "service", "add", "home", mapped)
+        wait_for("the service is offered", lambda: "home" in laptop.status()["services"])
+        pair.run(laptop, "forward", forwarded, "home")
+        with socket.create_connection((LOOPBACK, forwarded), TIMEOUT) as caller:
+            caller.sendall(b"?")
+            accept_caller(listener).close()
+        pair.run(home, "expose", "--remove", "ssh")
+        assert "is a port of service home" in pair.refusal(laptop, 69, "expose", target, "--port", mapped)
+
+
+@pytest.mark.parametrize("has_server_run", [False, True])
+def test_doctor_misses_the_other_sections_daemon_only_if_that_has_run(pair, has_server_run):
+    worker, (port,), state = pair.worker("w1"), free_ports(1), pair.directory / "unused"
+    state.mkdir(mode=0o700)
+    if has_server_run:
+        shutil.copy(pair.controllers[0].state / "installation-id", state)
+    with worker.configuration.open("a") as file:
+        file.write(f"server: {{addr: '{LOOPBACK}:{port}', token: '{os.urandom(32).hex()}', state_dir: {state}, "
+                   f"admin: {{socket: {state}/admin.sock}}}}\n")
+    assert any("not running" in line for line in pair.doctor(worker)) == has_server_run
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("delay_ms", range(0, 12))
+def test_a_stop_signal_in_the_last_moments_of_the_old_program(pair, delay_ms):
+    pair.children.may_end("c1")
+    process, log = pair.children.process("c1"), pair.children.log_path("c1")
+    pair.children.start("upgrade", pair.controllers[0].command("upgrade"), may_end=True)
+    deadline = time.monotonic() + TIMEOUT
+    while "executing the new program" not in log.read_text():
+        assert time.monotonic() < deadline, "the upgrade has not begun"
+    time.sleep(delay_ms / 4000)
+    os.kill(process.pid, signal.SIGTERM)
+    assert process.wait(TIMEOUT) == 0

@@ -55,7 +55,8 @@ package actor InquiryDesk {
         do {
             switch (inquiry.action, inquiry.probes.first) {
             case (.diagnose, _): return await self.diagnose(for: server)
-            case (.send, _): return await Self.send(inquiry)
+            case (.use, _) where self.needs.nodeNetwork == nil: return InquiryAnswer(refusal: "it is not on the node network")
+            case (.send, _), (.use, _): return await Self.send(inquiry)
             case (.dial, _): return InquiryAnswer(dials: await self.dial(inquiry.server ?? server))
             case (.call, _): return InquiryAnswer(refusal: "only a controller calls other Nodes")
             case (.watch, let probe?) where self.watches[probe.tag] == nil && self.watches.count >= Self.watchLimit:
@@ -84,6 +85,7 @@ package actor InquiryDesk {
         let sender = ProbeSender(timeout: .milliseconds(min(max(inquiry.milliseconds ?? 0, 100), Self.longestWait)))
         let attempts: [Task<Probe.Outcome, Never>] = inquiry.probes.prefix(Inquiry.probeLimit).map { probe in
             Task {
+                guard inquiry.action == .send else { return await ServiceCall(by: sender).outcome(of: probe) }
                 // A server must not be able to scan the network that this machine is in.
                 guard ProbeSender.staysInCluster(probe) else {
                     return Probe.Outcome(.untried, "its route does not lead into the tunnel")

@@ -30,7 +30,7 @@ extension CallBack {
             switch await ProbeSender(timeout: Self.timeout).send(probe).result {
             case .answered: .accepted
             case .refused: .refused
-            case .failed, .untried: .silent
+            case .failed, .untranslated, .untried: .silent
             }
     }
 }

@@ -1,4 +1,5 @@
 import Kubernetes
+import Support
 import TunnelWire
 
 /// The checks `kubernetes` and `kubelet` on a controller.
@@ -10,18 +11,36 @@ enum ClusterDiagnosis {
         return [Self.access(access)] + Self.kubelets(facts, daemon, besides: facts.isDirect ? unreached : [])
     }
 
-    /// The Nodes whose kubelet answers, and that are NotReady all the same. For the others, their silence is the finding.
-    static func readiness(_ facts: ClusterFacts, as status: Finding.Status) -> [Finding] {
-        let answering = Set<String>(facts.kubelets.compactMap { if case .connected? = $0.outcome { $0.node } else { nil } })
-        return facts.nodes.filter { answering.contains($0.name) }.compactMap { node in
-            node.unreadiness.map {
+    /// What Kubernetes holds against the Nodes whose kubelet answers. For the others, their silence is the finding.
+    /// - Parameter isComplete: without `--nodes` all is only a warning, because a script may run `doctor` before a Node has its CNI.
+    static func readiness(_ facts: ClusterFacts, isComplete: Bool) -> [Finding] {
+        let silent = Set<String>(facts.kubelets.filter { if case .connected? = $0.outcome { false } else { true } }.map(\.node))
+        let nodes: [Node] = facts.kubelets.isEmpty ? [] : facts.nodes.filter { !silent.contains($0.name) }
+        let complaints: [Finding] = nodes.compactMap { node in
+            node.complaint.map {
                 Finding(
-                    .kubernetes, status, about: node.name, "its kubelet answers, but its Node is NotReady: \($0)",
-                    remedy:
-                        "look at its container runtime, its CNI and journalctl -u kubelet; see kubectl describe node \(node.name)"
-                )
+                    .kubernetes, isComplete ? .fault : .warning, about: node.name, "its kubelet answers, but its Node \($0)",
+                    remedy: "\(Self.nextLayer(of: node)); see kubectl describe node \(node.name)")
             }
-        }.limited()
+        }
+        let cordoned: [String] = isComplete ? nodes.filter(\.isCordoned).map(\.name) : []
+        let cordon = Finding(
+            .kubernetes, .warning, about: PrintableText.list(cordoned, limit: 10), "is cordoned, so it gets no new pod",
+            remedy: "after its maintenance, run kubectl uncordon NAME")
+        return complaints.limited() + (cordoned.isEmpty ? [] : [cordon])
+    }
+
+    /// By the kubelet's own words.
+    private static func nextLayer(of node: Node) -> String {
+        let cni = "look at the CNI there: its pod, and its files in /etc/cni/net.d"
+        guard let reason = node.unreadiness else {
+            return node.troubles == ["NetworkUnavailable"] ? cni : "free that resource there; its kubelet evicts pods until then"
+        }
+        if reason.contains("NetworkPluginNotReady") { return cni }
+        if reason.contains("container runtime") || reason.contains("PLEG") {
+            return "look at the container runtime there, such as containerd"
+        }
+        return "look at journalctl -u kubelet there, and at its way to the apiserver"
     }
 
     private static func access(_ access: ClusterFacts.Access) -> Finding {

@@ -41,6 +41,15 @@ struct ConnectionDiagnosis {
                     + "if kube-proxy has put it there as a Service's external IP, "
                     + "give the controller an address that no Service has"
             )
+        case .swallowed(let route, let interface)?:
+            let remedy: String =
+                route.length == 0
+                ? "delete that route, and keep the DHCP client off such interfaces, as with denyinterfaces veth* in /etc/dhcpcd.conf"
+                : "unless the controller is behind \(interface), delete that route, or give that network another range"
+            return Self(
+                .route,
+                "the \(route.length == 0 ? "default route" : "route \(route)") of this machine sends it to \(interface), "
+                    + "which is not its uplink", remedy: remedy)
         case .answersPing?, nil: return Self.ofPort(endpoint, isProxied: isProxied)
         }
     }

@@ -15,6 +15,10 @@ struct FirewallDiagnosis {
     var findings: [Finding] {
         guard self.neighbours.unreadable.isEmpty else {
             let traffic: String = PrintableText.list(self.neighbours.unreadable.map(\.traffic), limit: Self.portsShown)
+            guard !self.neighbours.isRoot else {
+                let failure = "nft or iptables-save has not listed the rules within 10 s and 16 MiB, so they were not checked"
+                return [Finding(.firewall, .skipped, failure)] + self.routingRules
+            }
             let remedy = "run sudo gotunnelctl doctor there"
             return [Finding(.firewall, .skipped, "only root can read whether it accepts \(traffic)", remedy: remedy)]
                 + self.routingRules

@@ -53,10 +53,11 @@ struct FleetSummary {
         }
         own.checks += self.coverage(diagnoses)
         own.leftOut = self.others.filter { diagnoses[$0.id] == nil }.map(\.name)
+        let byOwner: [String?: [Finding]] = Dictionary(grouping: self.own.checks, by: \.owner)
         return [own]
             + self.others.compactMap { row in
                 guard let diagnosis = diagnoses[row.id] else { return nil }
-                let news: [Finding] = self.news(in: diagnosis, of: row)
+                let news: [Finding] = self.news(in: diagnosis, of: row, besides: byOwner[row.name] ?? [])
                 guard !news.isEmpty || suspects.contains(row.name) else { return nil }
                 return RemoteDiagnosis.section(
                     of: row, named: row.name, news.orIfEmpty(Finding(.daemon, .ok, "finds nothing else wrong with itself")))
@@ -71,8 +72,8 @@ struct FleetSummary {
     }
 
     /// Another controller also speaks of the whole cluster, mostly in the same words as this one.
-    private func news(in diagnosis: [Finding], of row: NodeRow) -> [Finding] {
-        let about: [Finding] = self.own.checks.filter { $0.owner == row.name }
+    /// - Parameter about: what this controller has found out about that machine.
+    private func news(in diagnosis: [Finding], of row: NodeRow, besides about: [Finding]) -> [Finding] {
         let causes: [String?] = self.culprits.map(\.cause)
         return diagnosis.filter { finding in
             guard finding.isProblem, !causes.contains(finding.cause), !finding.repeats(about) else { return false }

@@ -202,6 +202,12 @@ enum NodeHealthDiagnosis {
                     + "tunnel send its overlay there, unencrypted",
                 remedy: Self.flannelRemedy(health))
         }
+        if case .onlySmall(let size) = health.podEcho, let pod = health.reachedPod?.address {
+            return Self.problem(
+                message: "its pod \(pod) answers small packets, but not one of \(size) bytes",
+                remedy: "the tunnel carries those, so compare the MTUs of the CNI's devices on both Nodes, and restart its pod",
+                lead: Self.echoLead(to: pod, size: size, health))
+        }
         guard health.reachedPod == nil, let first = health.pods.first else { return nil }
         let example = "\(first.target): \(first.failure ?? "")"
         let remedy = "unless a NetworkPolicy explains it, the CNI's overlay is broken: \(Self.examine(health))"

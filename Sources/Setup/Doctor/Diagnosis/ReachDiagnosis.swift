@@ -31,7 +31,7 @@ enum ReachDiagnosis {
         var lead = Lead(to: reach.target, from: reach.sender.map { .machine($0) } ?? .thisMachine, at: reach.receiver)
         lead?.mayMeetPolicy = check == .workloads
         switch reach.outcome.result {
-        case .answered, .untried: return nil
+        case .answered, .untried, .untranslated: return nil
         case .refused:
             return Finding(check, .ok, about: reach.sender, "reaches \(target), where nothing listens for TCP").with(
                 lead?.suspecting(failure))
@@ -61,7 +61,7 @@ enum ReachDiagnosis {
         let lead = Lead(to: kubelet, from: .callBack)
         let passed = Finding(.nodes, .ok, "a controller's connection to \(kubelet) arrives")
         return switch outcome.result {
-        case .untried: []
+        case .untried, .untranslated: []
         case .answered: [passed]
         case .refused: [passed.with(lead?.suspecting(failure))]
         case .failed: [Finding(.nodes, .fault, failure, remedy: "run gotunnelctl doctor on a controller").with(lead)]

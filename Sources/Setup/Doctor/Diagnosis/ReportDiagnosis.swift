@@ -5,8 +5,10 @@ import Support
 /// another machine is only a warning on this one.
 enum ReportDiagnosis {
     /// - Parameter reporting: the first of the workers that have findings.
-    static func workers(_ reporting: Page<WorkerRow>?) -> [Finding] {
-        guard let reporting else { return [] }
+    static func workers(_ reporting: Page<WorkerRow>?, isRunning: Bool = true) -> [Finding] {
+        guard let reporting else {
+            return isRunning ? [Finding(.workers, .skipped, "the server has not listed what the workers report")] : []
+        }
         let rest: Int = reporting.total - reporting.rows.count
         let more = Finding(
             .workers, .warning, "\(rest) more report findings", remedy: "see gotunnelctl nodes --filter findings=true")

@@ -24,6 +24,7 @@ struct ClusterFacts: Sendable {
     var isDirect: Bool = false
     /// By Node, ready TCP endpoints of a few of its pods.
     var pods: [String: [HostPort]] = [:]
+    var services: [SampleService] = []
     /// Every address at which a Node may dial an apiserver.
     var apiservers: [HostPort] = []
 

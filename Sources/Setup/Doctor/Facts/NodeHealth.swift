@@ -29,6 +29,8 @@ struct NodeHealth: Sendable {
     var echo: Echo = .untried
     var kubelet: TLSOutcome?
     var pods: [WorkloadFacts.Attempt] = []
+    /// To the pod that has answered.
+    var podEcho: Echo = .untried
     var ipv6 = IPv6()
     /// The report is about this Node alone, and has its own diagnosis.
     var isAskedToo: Bool = false

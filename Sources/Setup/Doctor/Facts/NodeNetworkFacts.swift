@@ -16,6 +16,8 @@ struct NodeNetworkFacts: Sendable {
     var others: [NodeAddressStatus] = []
     /// Why those two are unknown; nil if they are known.
     var absence: String?
+    /// Why the interfaces and routes are unknown.
+    var kernelFailure: String?
     var hasTUN = true
     /// A controller's InternalIP, if this user may read it.
     var internalIP: IPAddress?

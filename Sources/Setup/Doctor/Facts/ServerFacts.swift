@@ -80,6 +80,8 @@ struct ServerFacts: Sendable {
         case translated(to: HostPort)
         /// The address is on this interface of this machine.
         case ownAddress(interface: String)
+        /// This route takes it to an interface that leads only to containers, pods or virtual machines.
+        case swallowed(route: CIDR, interface: String)
         /// The path works, so only the port does not.
         case answersPing
     }

@@ -43,6 +43,7 @@ struct NeighbourFacts: Sendable {
     var closedPorts: [PlainFirewall.Block] = []
     /// The traffic that could not be judged, because this user may not read the kernel's rules.
     var unreadable: [FirewallRule] = []
+    var isRoot: Bool = false
     /// Other programs' routing rules that collide with gotunnel's.
     var conflictingRules: [String] = []
     var isForwarding = true

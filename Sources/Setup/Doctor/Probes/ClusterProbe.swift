@@ -23,6 +23,7 @@ struct ClusterProbe {
         let watcher = try? KubernetesWatcher(kubeconfig: kubeconfig, files: self.environment.files)
         facts.access = await self.access(watcher)
         facts.pods = watcher?.withView { $0.samplePods } ?? [:]
+        facts.services = watcher?.withView { $0.sampleServices } ?? []
         facts.apiservers = watcher?.withView { $0.apiserverAddresses(publicHosts: []) } ?? []
         let socket: String? = egress.obstacle == nil ? egress.listeners?.socket : nil
         guard isRunning, egress.isDirect || socket != nil else { return facts }
@@ -79,9 +80,12 @@ extension KubernetesView {
         var seen = Set<IPAddress>()
         var counts: [String: Int] = [:]
         for slice in self.slices.objects.values.sorted(by: { $0.key < $1.key }) {
+            // The same port as in `sampleServices`, if its Service is known.
+            let wanted: String? = self.services.objects[slice.service]?.samplePort?.name
+            let port: NamedPort? = slice.ports.first { $0.name == wanted } ?? slice.ports.first
             for endpoint in slice.endpoints where endpoint.isReady {
                 guard let node = endpoint.node.flatMap(self.node), !node.addresses.contains(.address(endpoint.address)),
-                    let pod = slice.ports.first.flatMap({ HostPort(host: .address(endpoint.address), port: $0.number) }),
+                    let pod = port.flatMap({ HostPort(host: .address(endpoint.address), port: $0.number) }),
                     seen.insert(endpoint.address).inserted
                 else { continue }
                 let group = "\(node.name) \(slice.key.prefix { $0 != "/" }) \(endpoint.address.isIPv6)"

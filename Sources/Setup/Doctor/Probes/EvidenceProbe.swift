@@ -40,7 +40,22 @@ struct EvidenceProbe {
         }
         guard case .unreachable = endpoint.outcome else { return nil }
         let answers: Bool = await PathProbe(timeout: self.timeout).answersEveryEcho(address, by: self.uplink, from: source)
-        return answers ? .answersPing : nil
+        return answers ? .answersPing : self.deadEnd(for: address, port: endpoint.address.port, from: source)
+    }
+
+    /// Asks the kernel which way a link leaves. dhcpcd gives a pod's veth a default route, and Docker's networks may hide a LAN.
+    private func deadEnd(for address: IPAddress, port: Int, from source: IPAddress) -> ServerFacts.Evidence? {
+        var flow = Route.Flow(source: self.uplink.address == nil ? nil : source, mark: self.uplink.mark)
+        flow.tcpPort = port
+        // Without netlink, nothing is said about the routes.
+        guard self.uplink.interface == nil, let route = try? Route.lookUp(address, flow, showsEntry: true), !route.isLocal,
+            let interfaces = try? Interface.all(), let exit = interfaces.first(where: { $0.index == route.interface })
+        else { return nil }
+        // A machine that is itself a container has a veth too, but that is no bridge's port.
+        let isBridgePort: Bool = exit.kind == "veth" && exit.master != nil
+        let hasNoLease: Bool = !source.isRoutable && address.isRoutable
+        guard isBridgePort || hasNoLease || KnownInterface.named(exit.name) != nil else { return nil }
+        return .swallowed(route: route.destination, interface: exit.name)
     }
 
     /// Without netlink, nothing is said about the addresses.

@@ -22,7 +22,7 @@ struct NeighbourProbe {
 
     /// - Parameter listing: nil if this user may not read it.
     func facts(_ listing: FirewallListing?) async -> NeighbourFacts {
-        var facts = NeighbourFacts()
+        var facts = NeighbourFacts(isRoot: self.isRoot)
         if let listing {
             let uplink: String? = MachineNetworks.defaultInterface
             facts.firewalls = await self.managers(listing)
@@ -35,7 +35,7 @@ struct NeighbourProbe {
             facts.unreadable = self.needs.rules + self.mappedPorts.map { .port($0.number, $0.transport) }
         }
         guard let intercept, intercept.isEnabled || self.needs.nodeNetwork != nil else { return facts }
-        // What this user cannot read gives no finding.
+        // Without netlink there is no interception either, which the checks `interception` and `pods` report.
         if intercept.isEnabled { facts.conflictingRules = (try? PolicyRouting(intercept, hasIPv6: false).conflicts()) ?? [] }
         let forwarding: String = MachineProbe.text(of: "/proc/sys/net/ipv4/ip_forward") ?? ""
         facts.isForwarding = !forwarding.hasPrefix("0")
@@ -64,12 +64,10 @@ struct NeighbourProbe {
 
     /// The mapped ports at which a running server listens for other machines. `FilterTable` knows only the rules for IPv4.
     /// - Parameter bind: `server.exposures.bind`.
-    static func mappedPorts(of daemon: DaemonFacts, bind: String, timeout: Duration) async -> [PlainFirewall.MappedPort] {
+    static func mappedPorts(of daemon: DaemonFacts, bind: String, timeout: Duration) async throws -> [PlainFirewall.MappedPort] {
+        guard daemon.server != nil else { return [] }
         let admin = AdminClient(socket: daemon.socket, timeout: timeout)
-        // The check `workers` reports a server that does not list them.
-        guard daemon.server != nil, let answer = try? await admin.list("exposures", ListQuery()),
-            let rows: [ExposureRow] = try? AdminClient.decode(answer.body)
-        else { return [] }
+        let rows: [ExposureRow] = try AdminClient.decode(try await admin.list("exposures", ListQuery()).body)
         let ports: [PlainFirewall.MappedPort] = rows.compactMap { row in
             guard let port = row.port, let address = IPAddress(row.bind ?? bind), !address.isLoopback,
                 address.isAny || !address.isIPv6

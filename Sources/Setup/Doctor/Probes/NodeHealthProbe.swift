@@ -73,6 +73,7 @@ struct NodeHealthProbe: Sendable {
         health.ipv6.pods = attempts.filter { $0.target.address?.isIPv6 ?? false }
         let own: [String] = [known.node.internalIPv6, address.node?.uniqueLocal.ip].compactMap { $0?.description }
         health.ipv6.route = self.network.others.first { own.contains($0.address) }
+        if let pod = health.reachedPod?.address { health.podEcho = await probe.echo(pod) }
         health.echo = await echo
         health.ipv6.echo = await ipv6Echo.first ?? .untried
         return health

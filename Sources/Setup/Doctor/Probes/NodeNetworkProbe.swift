@@ -31,13 +31,15 @@ struct NodeNetworkProbe {
         } catch {
             facts.absence = "\(error)"
         }
-        // What this user cannot read gives no finding.
-        for interface in (try? Interface.all()) ?? [] {
-            facts.overlays[interface.name] = interface.vxlanSource
-            // The units hide /proc/sys from a daemon.
-            if interface.value(of: .forwarding) == 0 { facts.unforwarded.insert(interface.name) }
+        do {
+            for interface in try Interface.all() {
+                facts.overlays[interface.name] = interface.vxlanSource
+                if interface.value(of: .forwarding) == 0 { facts.unforwarded.insert(interface.name) }
+            }
+            facts.hiddenRouters = try Self.hiddenRouters()
+        } catch {
+            facts.kernelFailure = "\(error)"
         }
-        facts.hiddenRouters = (try? Self.hiddenRouters()) ?? []
         facts.isK3s = access("/var/lib/rancher/k3s/agent", F_OK) == 0
         guard self.daemon.role == .client else {
             facts.internalIP =

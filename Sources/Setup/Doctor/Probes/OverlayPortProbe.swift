@@ -17,7 +17,7 @@ struct OpenOverlayPort: Sendable {
 enum OverlayPortProbe {
     /// The rules are read, because no packet can be sent from outside. `FilterTable` knows only those for IPv4.
     static func openPorts(_ roles: [InterfaceStatus], in listing: FirewallListing) -> [OpenOverlayPort] {
-        // What cannot be read gives no finding.
+        // `NodeNetworkProbe` reports a kernel that cannot be asked.
         guard let interfaces = try? Interface.all(), let addresses = try? MachineNetworks.readAddresses() else { return [] }
         func role(of interface: Interface) -> InterfaceRole? {
             roles.first { $0.name == interface.name }.flatMap { InterfaceRole(rawValue: $0.role) }

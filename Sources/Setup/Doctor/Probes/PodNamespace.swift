@@ -4,6 +4,7 @@ import Foundation
 import NIOCore
 import NIOPosix
 import Netlink
+import PacketTrace
 
 /// The network namespace of a running pod. Sockets made in it take the path of the pod's own connections.
 struct PodNamespace: Sendable, Equatable {
@@ -64,7 +65,7 @@ struct PodNamespace: Sendable, Equatable {
                 setsockopt(descriptor, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
             }
             let code = address.withSockAddr { Glibc.connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
-            let local = Self.localAddress(of: descriptor)
+            let local = ProbeSender.localAddress(of: descriptor)
             guard code != 0 else { return (.success(descriptor), local) }
             close(descriptor)
             return (.failure(Failure(reason: Self.describe(code))), local)
@@ -91,15 +92,5 @@ struct PodNamespace: Sendable, Equatable {
         guard home >= 0, setns(pod, 0) == 0 else { return nil }
         defer { setns(home, 0) }
         return body(home)
-    }
-
-    private static func localAddress(of descriptor: CInt) -> HostPort? {
-        var storage = sockaddr_in6()
-        var size = socklen_t(MemoryLayout<sockaddr_in6>.size)
-        return withUnsafeMutableBytes(of: &storage) { bytes in
-            guard getsockname(descriptor, bytes.bindMemory(to: sockaddr.self).baseAddress, &size) == 0 else { return nil }
-            let address = IPAddress(packed: size == MemoryLayout<sockaddr_in>.size ? bytes[4..<8] : bytes[8..<24])
-            return address.flatMap { HostPort(host: .address($0), port: Int(bytes[2]) << 8 | Int(bytes[3])) }
-        }
     }
 }

@@ -51,14 +51,19 @@ struct ReachProbe: Sendable {
     func plan(for nodes: [NodeHealth], own: [HostPort]) -> [[Reach]] {
         let workers: [NodeHealth] = nodes.filter { $0.route?.worker != nil && !NodeHealthDiagnosis.isOutOfReach($0) }
         let withPods: [NodeHealth] = workers.filter { $0.reachedPod != nil }
+        let lanTargets: [HostPort] = self.lanTargets
+        // How many of those this worker and the ones before it are.
+        var passed: Int = 0
         return workers.map { worker in
             let sender: String? = worker.route?.worker
             var reaches: [Reach] = own.map {
                 Reach(purpose: .controller, sender: sender, target: $0, receiver: $0.address?.description)
             }
-            reaches += self.lanTargets.map { Reach(purpose: .lanHost, sender: sender, target: $0) }
-            let others: [NodeHealth] = withPods.filter { $0.node.name != worker.node.name }
-            if let next = others.first(where: { $0.node.name > worker.node.name }) ?? others.first, let pod = next.reachedPod {
+            reaches += lanTargets.map { Reach(purpose: .lanHost, sender: sender, target: $0) }
+            if worker.reachedPod != nil { passed += 1 }
+            if let next = withPods.dropFirst(passed).first ?? withPods.first, next.node.name != worker.node.name,
+                let pod = next.reachedPod
+            {
                 reaches.append(
                     Reach(purpose: .pod(node: next.node.name), sender: sender, target: pod, receiver: next.route?.worker))
             }

@@ -53,8 +53,10 @@ struct Fleet: Sendable {
     }
 
     /// Returns one outcome for each probe.
-    func send(_ probes: [Probe], from machine: String, waiting wait: Duration) async -> [Probe.Outcome] {
-        let answer: InquiryAnswer = await self.ask(machine, Inquiry(.send, probes, milliseconds: Int(wait.wholeMilliseconds)))
+    func send(
+        _ probes: [Probe], as action: Inquiry.Action = .send, from machine: String, waiting wait: Duration
+    ) async -> [Probe.Outcome] {
+        let answer: InquiryAnswer = await self.ask(machine, Inquiry(action, probes, milliseconds: Int(wait.wholeMilliseconds)))
         guard let outcomes = answer.outcomes, outcomes.count == probes.count else {
             return probes.map { _ in Probe.Outcome(.untried, answer.refusal) }
         }

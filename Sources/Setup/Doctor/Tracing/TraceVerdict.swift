@@ -119,7 +119,8 @@ struct TraceVerdict: Equatable, Sendable {
         let isTunnel: Bool = output == NodeNetworkSettings.interface
         let missesOverlay: Bool = evidence.isForPod && !end.isWrapped && !isTunnel && !KnownInterface.leadsToPods(output)
         let reroute =
-            "find that route with ip route get there; delete it, or exempt the pods' range in the program that owns \(output)"
+            "find that route with ip route get there. If it is the default one, the CNI's routes are missing: "
+            + "\(TraceReport.Obstacle.restartOfCNI). Else delete it, or exempt the pods' range in the program that owns \(output)"
         // Between Nodes of one network, some CNIs send without an overlay.
         let doubt: String? = missesOverlay ? "if the CNI has an overlay, a route on \(machine) diverts it: \(reroute)" : nil
         guard let next else {

@@ -28,6 +28,13 @@ package struct ClusterAccess: Sendable {
         }
     }
 
+    /// A controller that has joined has no kubeconfig in its record, but k3s and RKE2 write one on each server.
+    init?(ofController existing: Installation) throws {
+        var apiserver: SetupRecord.Apiserver? = existing.record?.apiserver
+        if let file = Self.kubeconfigOfDistribution(for: existing) { apiserver?.kubeconfig = file }
+        try self.init(existing.machine, apiserver: apiserver)
+    }
+
     var credential: ServerCredential { ServerCredential(machine: self.machine, kubectl: self.kubectl) }
 
     /// For a repeated `init`, which a playbook may run while the apiserver restarts. The next request reports a lasting failure.

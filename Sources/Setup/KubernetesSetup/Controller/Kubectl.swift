@@ -46,6 +46,19 @@ struct Kubectl: Sendable {
         return json.isEmpty ? nil : try JSONDecoder().decode(type, from: Data(json.utf8))
     }
 
+    /// Some fields of the matching objects in all namespaces. It prints far less than their JSON.
+    /// - Parameter fields: as JSONPath.
+    func rows(of resource: String, where selector: String, _ fields: [String]) async throws -> [[String]] {
+        // A message may have tabs and newlines, but hardly these.
+        let template: String = "{range .items[*]}" + fields.map { "{\($0)}" }.joined(separator: "\u{1F}") + "\u{1E}{end}"
+        let text: String = try await self.run(
+            "get", resource, "--all-namespaces", "--field-selector=\(selector)", "--output=jsonpath=\(template)")
+        return text.split(separator: "\u{1E}").map {
+            $0.split(separator: "\u{1F}", omittingEmptySubsequences: false).map(String.init)
+        }
+        .filter { $0.count == fields.count }
+    }
+
     func patch(_ object: String, in namespace: String? = nil, type: String = "merge", with json: String) async throws {
         try await self.run("patch", "--namespace=\(namespace ?? "kube-system")", object, "--type=\(type)", "--patch=\(json)")
     }

@@ -21,7 +21,7 @@ package struct ControllerHazards: Sendable {
 
     package func find() async -> [Hazard] { await self.search().found }
 
-    /// `isComplete` is false if kubectl has failed to list the Nodes or the DaemonSets.
+    /// `isComplete` is false if kubectl has failed to list the Nodes or the DaemonSets, or to read the CNI's settings.
     package func search() async -> (found: [Hazard], isComplete: Bool) {
         guard self.mode.nodeNetwork != nil else { return ([], true) }
         guard let cluster = try? ClusterAccess(self.machine, apiserver: self.mode.apiserver) else { return (self.proxies, true) }
@@ -34,7 +34,7 @@ package struct ControllerHazards: Sendable {
         let cni: CNI? = try? await CNISteps(kubectl: cluster.kubectl).recognise(among: daemonSets).cni
         let refused: [Hazard] = await self.refused((cni?.neededPorts ?? []) + Self.registryMirrors(on: nodes))
         let hasNodes: Bool = await listedNodes != nil
-        return (await self.proxies + refused + announcements, hasNodes && listedSets != nil)
+        return (await self.proxies + refused + announcements, hasNodes && listedSets != nil && cni != nil)
     }
 
     /// With the egress selector, the apiserver asks for kubelets by name, and `EgressSteps` warns of that.

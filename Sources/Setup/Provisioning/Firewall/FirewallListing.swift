@@ -6,16 +6,28 @@ package struct FirewallListing: Sendable {
     var iptables: String
     var nft: String
 
-    /// Nil if this user may not read them. A daemon of the node network may, unless they are in iptables-legacy.
+    /// Nil if this user may not read them, or they are too many. A daemon of the node network may, unless they are in
+    /// iptables-legacy.
     package static func read() async -> FirewallListing? {
-        // Either program may be missing.
-        async let iptables = try? Subprocess.run(["iptables-save", "-t", "filter"], timeout: .seconds(10))
-        async let nft = try? Subprocess.run(["nft", "--stateless", "--terse", "list", "ruleset"], timeout: .seconds(10))
-        let results: [Subprocess?] = await [iptables, nft]
+        async let iptables: String? = Self.output(of: ["iptables-save", "-t", "filter"])
+        async let nft: String? = Self.output(of: ["nft", "--stateless", "--terse", "list", "ruleset"])
+        guard let iptables = await iptables, let nft = await nft else { return nil }
+        return FirewallListing(iptables: iptables, nft: nft)
+    }
+
+    private static func output(of command: [String]) async -> String? {
+        let directories: [Substring] = (getenv("PATH").map { String(cString: $0) } ?? "").split(separator: ":")
+        guard directories.contains(where: { access("\($0)/\(command[0])", X_OK) == 0 }) else { return "" }
+        // It may take too long, or print too much.
+        guard let result = try? await Subprocess.run(command, timeout: .seconds(10)) else { return nil }
         // For root, a program fails where the kernel lacks its kind of rules.
-        guard geteuid() == 0 || results.allSatisfy({ $0?.succeeded ?? true }) else { return nil }
-        let texts: [String] = results.map { $0.flatMap { $0.succeeded ? $0.output : nil } ?? "" }
-        return FirewallListing(iptables: texts[0], nft: texts[1])
+        return result.succeeded ? result.output : geteuid() == 0 ? "" : nil
+    }
+
+    /// By a chain or table that only kube-proxy makes.
+    package var hasKubeProxysRules: Bool {
+        self.iptables.contains(":KUBE-PROXY-FIREWALL ") || self.iptables.contains(":KUBE-PROXY-CANARY ")
+            || self.nft.contains("table ip kube-proxy {")
     }
 
     /// The table of iptables comes first. nft also lists that of iptables-nft, but cannot show all of its matches.

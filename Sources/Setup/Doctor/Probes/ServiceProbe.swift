@@ -1,0 +1,78 @@
+import Addresses
+import AdminModel
+import Kubernetes
+import PacketTrace
+import Support
+
+/// Has each Node use the Services that its pods need: this one from a pod, and the others by their daemons.
+struct ServiceProbe: Sendable {
+    let timeout: Duration
+
+    /// A NetworkPolicy may close one.
+    private static let candidates: Int = 2
+    /// By then every kube-proxy has a new Service's rules.
+    private static let settlingMilliseconds: Int64 = 30_000
+
+    /// Takes time in proportion to the Nodes plus the Services.
+    /// - Parameter senders: by Node, its daemon, or nil for this machine. A Node that is missing is not asked.
+    static func plan(
+        for nodes: [NodeHealth], senders: [String: String?], among services: [SampleService], now: Timestamp
+    ) -> [[ServiceUse]] {
+        // What does not answer this controller is reported as that, and not once more for each Node.
+        let reached = Set<HostPort>(nodes.flatMap(\.pods).filter { $0.failure == nil && !$0.isRefused }.map(\.target))
+        let broken = Set<String>(nodes.filter { $0.reachedPod == nil }.map(\.node.name))
+        let settledBefore: String = "\(Timestamp(milliseconds: now.milliseconds - Self.settlingMilliseconds))"
+        let settled: [SampleService] = services.filter { $0.created < settledBefore && !$0.endpoints.isEmpty }
+        let working: [SampleService] = settled.filter {
+            $0.nodes.isDisjoint(with: broken) && $0.endpoints.contains(where: reached.contains)
+        }
+        // The cluster's own mind a connection without a request least.
+        let ranked: [SampleService] = working.filter(\.isSystems) + working.filter { !$0.isSystems }
+        let byNode: [String?: [SampleService]] = Dictionary(grouping: ranked.filter { $0.nodes.count == 1 }, by: \.nodes.first)
+        let dns: SampleService? = settled.first(where: \.isDNS)
+        let apiserver: SampleService? = settled.first { $0.name == KubernetesView.apiserverService }
+        let newest: SampleService? = settled.filter { $0 != apiserver }.max { $0.created < $1.created }
+        return nodes.filter { $0.node.isReady && !NodeHealthDiagnosis.isOutOfReach($0) }.compactMap { health in
+            let name: String = health.node.name
+            guard let sender = senders[name] else { return nil }
+            let chosen: [(ServiceUse.Purpose, [SampleService?])] = [
+                // A worker's client takes the connections to the apiserver, and its own diagnosis tries them.
+                (.dns, [dns]), (.apiserver, health.route == nil ? [apiserver] : []), (.newest, [newest]),
+                (.local, Array(byNode[name, default: []].prefix(Self.candidates))),
+                (.distant, Array(ranked.lazy.filter { !$0.nodes.contains(name) }.prefix(Self.candidates))),
+            ]
+            return chosen.flatMap { purpose, services in
+                services.compactMap(\.self).map { ServiceUse(purpose: purpose, service: $0, node: name, sender: sender) }
+            }
+        }
+    }
+
+    /// - Parameter pod: one of this Node's; nil for the machine itself.
+    func run(_ plan: [[ServiceUse]], by fleet: Fleet, from pod: PodNamespace?) async -> [ServiceUse] {
+        let deadline: ContinuousClock.Instant = .now + self.timeout * 12
+        let tried: [[ServiceUse]] = await plan.concurrentMap(width: 32) { uses in
+            let probes: [Probe] = uses.compactMap(\.probe)
+            var outcomes: [Probe.Outcome] = probes.map { _ in Probe.Outcome(.untried, "time ran out") }
+            if let sender = uses.first?.sender {
+                if .now < deadline { outcomes = await fleet.send(probes, as: .use, from: sender, waiting: self.timeout) }
+            } else {
+                outcomes = await probes.concurrentMap { await self.outcome(of: $0, from: pod) }
+            }
+            return zip(uses, outcomes).map { use, outcome in
+                var use: ServiceUse = use
+                use.outcome = outcome
+                return use
+            }
+        }
+        return Array(tried.joined())
+    }
+
+    private func outcome(of probe: Probe, from pod: PodNamespace?) async -> Probe.Outcome {
+        let own: Probe.Outcome = await ServiceCall(by: ProbeSender(timeout: self.timeout)).outcome(of: probe)
+        guard let pod, own.result == .answered else { return own }
+        var sender = ProbeSender(timeout: self.timeout)
+        sender.open = { family, type, _ in pod.makeSocket(family, type) }
+        sender.hopsToOwnRules = 2
+        return await ServiceCall(by: sender).outcome(of: probe)
+    }
+}
