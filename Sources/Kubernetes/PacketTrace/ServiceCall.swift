@@ -3,6 +3,7 @@ import AdminModel
 import Glibc
 import NIOCore
 import Netlink
+import Settings
 import Support
 
 /// Uses a Service's ClusterIP, and sees what kube-proxy's rules make of it. It needs `CAP_NET_ADMIN`.
@@ -27,8 +28,9 @@ package struct ServiceCall: Sendable {
         var outcome: Probe.Outcome =
             probe.kind == .dns
             ? await self.resolve(at: probe, address) : await self.sender.send(Probe(.tcp, to: service) ?? probe)
-        // On a worker, the daemon's rules drop a packet that still has a ClusterIP, so conntrack never keeps it.
-        if endpoint == nil, outcome.result != .answered, !Self.hasCilium { return Probe.Outcome(.untranslated) }
+        // On a worker, the daemon's rules drop a packet that still has a ClusterIP, so conntrack never keeps it. A local
+        // pod's refusal leaves no entry either.
+        if endpoint == nil, outcome.result == .failed, !Self.hasCilium { return Probe.Outcome(.untranslated) }
         outcome.endpoint = endpoint == service ? nil : endpoint?.description
         return outcome
     }
@@ -36,7 +38,10 @@ package struct ServiceCall: Sendable {
     private static func mayBeClusterIP(_ address: IPAddress) -> Bool {
         // What the kernel cannot be asked about is not sent.
         guard address.isRoutable, let route = try? Route.lookUp(address, showsEntry: true) else { return false }
-        return route.isLocal ? Self.isHeldForIPVS(address) : route.destination.length <= 1 || !route.gateways.isEmpty
+        if route.isLocal { return Self.isHeldForIPVS(address) }
+        // A worker routes the Services' range into its device.
+        return route.destination.length <= 1 || !route.gateways.isEmpty
+            || route.interface == if_nametoindex(NodeNetworkSettings.interface)
     }
 
     private static var hasCilium: Bool { if_nametoindex(KnownInterface.ciliumHost) != 0 }

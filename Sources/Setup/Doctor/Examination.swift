@@ -199,6 +199,8 @@ package struct Examination: Sendable {
             let examination = try HazardExamination(role, configuration: self.configuration.path, timeout: self.timeout)
             return if let examination { await examine(examination) } else { [] }
         } catch {
+            // The check `configuration` says that another user cannot read the secrets.
+            guard self.environment.userID == 0 else { return [] }
             return [Finding(.kubernetes, without: "what init or join has set up", error)]
         }
     }

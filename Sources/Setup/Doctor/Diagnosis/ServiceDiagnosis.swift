@@ -62,7 +62,7 @@ enum ServiceDiagnosis {
         }
         return [ServiceUse.Purpose.dns, .apiserver, .local, .distant].compactMap { purpose in
             let tried: [ServiceUse] = uses.filter { $0.purpose == purpose && $0.outcome.result != .untried }
-            guard let first = tried.first, !tried.contains(where: { $0.outcome.result == .answered }) else { return nil }
+            guard let first = tried.first, !tried.contains(where: \.hasArrived) else { return nil }
             let message =
                 "does not reach \(Self.name(of: purpose)), \(first.service.name) at \(first.service.address): "
                 + (first.outcome.reason ?? "")

@@ -36,8 +36,11 @@ struct ServiceUse: Sendable, Equatable {
     var node: String
     /// The daemon that calls; nil for this machine.
     var sender: String?
+    /// Its pod refuses this controller too, so a refusal shows that the way works.
+    var expectsRefusal: Bool = false
     var outcome = Probe.Outcome(.untried)
 
+    var hasArrived: Bool { self.outcome.result == .answered || (self.outcome.result == .refused && self.expectsRefusal) }
     var probe: Probe? { Probe(self.purpose == .dns ? .dns : .tcp, to: self.service.address) }
     var endpoint: HostPort? { self.outcome.endpoint.flatMap { HostPort($0) } }
 }

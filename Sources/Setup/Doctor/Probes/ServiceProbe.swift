@@ -19,7 +19,8 @@ struct ServiceProbe: Sendable {
         for nodes: [NodeHealth], senders: [String: String?], among services: [SampleService], now: Timestamp
     ) -> [[ServiceUse]] {
         // What does not answer this controller is reported as that, and not once more for each Node.
-        let reached = Set<HostPort>(nodes.flatMap(\.pods).filter { $0.failure == nil && !$0.isRefused }.map(\.target))
+        let reached = Set<HostPort>(nodes.flatMap(\.pods).filter { $0.failure == nil }.map(\.target))
+        let refusing = Set<HostPort>(nodes.flatMap(\.pods).filter(\.isRefused).map(\.target))
         let broken = Set<String>(nodes.filter { $0.reachedPod == nil }.map(\.node.name))
         let settledBefore: String = "\(Timestamp(milliseconds: now.milliseconds - Self.settlingMilliseconds))"
         let settled: [SampleService] = services.filter { $0.created < settledBefore && !$0.endpoints.isEmpty }
@@ -42,7 +43,11 @@ struct ServiceProbe: Sendable {
                 (.distant, Array(ranked.lazy.filter { !$0.nodes.contains(name) }.prefix(Self.candidates))),
             ]
             return chosen.flatMap { purpose, services in
-                services.compactMap(\.self).map { ServiceUse(purpose: purpose, service: $0, node: name, sender: sender) }
+                services.compactMap(\.self).map { service in
+                    var use = ServiceUse(purpose: purpose, service: service, node: name, sender: sender)
+                    use.expectsRefusal = purpose != .dns && service.endpoints.contains(where: refusing.contains)
+                    return use
+                }
             }
         }
     }
@@ -69,7 +74,7 @@ struct ServiceProbe: Sendable {
 
     private func outcome(of probe: Probe, from pod: PodNamespace?) async -> Probe.Outcome {
         let own: Probe.Outcome = await ServiceCall(by: ProbeSender(timeout: self.timeout)).outcome(of: probe)
-        guard let pod, own.result == .answered else { return own }
+        guard let pod, own.failure == nil else { return own }
         var sender = ProbeSender(timeout: self.timeout)
         sender.open = { family, type, _ in pod.makeSocket(family, type) }
         sender.hopsToOwnRules = 2
