@@ -18,14 +18,16 @@ import Testing
     private static func node(_ name: String, _ number: UInt32, pod: String?, isReady: Bool = true) -> NodeHealth {
         var node = Node(name: name, addresses: [.address(IPAddress(ipv4: 0xC613_0000 + number))])
         node.isReady = isReady
-        return NodeHealth(node: node, echo: .answered(size: 1_500), pods: pod.map { [.init(target: Self.place($0))] } ?? [])
+        return NodeHealth(
+            node: node, agent: name == "c1" ? .thisMachine : .daemon(name), echo: .answered(size: 1_500),
+            pods: pod.map { [.init(target: Self.place($0))] } ?? [])
     }
 
     private let uses: [ServiceUse] = ServiceProbe.plan(
         for: [
             Self.node("c1", 1, pod: "10.244.0.2:53"), Self.node("w1", 2, pod: "10.244.1.2:80"), Self.node("w2", 3, pod: nil),
             Self.node("w3", 4, pod: nil, isReady: false),
-        ], senders: ["c1": nil, "w1": "w1", "w2": "w2", "w3": "w3"], among: [Self.web, Self.dns], now: .now()
+        ], among: [Self.web, Self.dns], now: .now()
     ).flatMap(\.self)
 
     private func findings(_ outcome: (ServiceUse) -> Probe.Outcome?) -> [Finding] {

@@ -175,6 +175,9 @@ package struct Examination: Sendable {
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
         node.fleet = fleet
         node.egress = egress
+        node.rereadServices = {
+            await ClusterProbe(settings: settings, environment: self.environment, timeout: self.timeout).services()
+        }
         do {
             let bind = "\(settings.exposures.bind)"
             node.mappedPorts = try await NeighbourProbe.mappedPorts(of: daemon, bind: bind, timeout: self.timeout)

@@ -54,9 +54,7 @@ struct HazardExamination: Sendable {
 
     /// Has the apiserver itself reach kubelets that have answered this machine.
     func kubeletFindings(_ cluster: ClusterFacts, limit: Int) async -> [Finding] {
-        let answering: [Node] = cluster.nodes.filter { node in
-            cluster.kubelets.contains { if case .connected? = $0.outcome { $0.node == node.name } else { false } }
-        }
+        let answering: [Node] = cluster.nodesWithKubelet
         let names: [String] = (answering.filter { !$0.isControlPlane } + answering.filter(\.isControlPlane)).prefix(limit).map(
             \.name)
         guard !names.isEmpty else { return [] }

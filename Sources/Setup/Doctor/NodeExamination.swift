@@ -4,7 +4,6 @@ import Kubernetes
 import Netlink
 import Provisioning
 import Settings
-import Support
 
 /// The checks of a machine's pods, and of the other software on it.
 struct NodeExamination: Sendable {
@@ -24,6 +23,8 @@ struct NodeExamination: Sendable {
     var egress: EgressFacts?
     /// On a controller, if it may ask other machines.
     var fleet: Fleet?
+    /// On a controller.
+    var rereadServices: @Sendable () async -> [SampleService]? = { nil }
     /// On a worker that a server answers.
     var callBack: CallBackProbe?
 
@@ -106,32 +107,14 @@ struct NodeExamination: Sendable {
     private func trafficFindings(
         _ facts: NodeNetworkFacts, nodes: [NodeHealth], cluster: ClusterFacts?, _ listing: FirewallListing?
     ) async -> [Finding] {
+        let nodes: [NodeHealth] = await self.fleet?.placing(nodes, own: facts.internalIP) ?? nodes
         async let reach: [Finding] = self.reachFindings(facts, nodes: nodes, cluster: cluster)
         async let proxy: KubeProxyFacts = KubeProxyProbe(timeout: self.timeout).facts(listing)
         guard let cluster, let fleet else { return await reach + proxy.findings }
         let dns: [Finding] = ServiceDiagnosis.dns(in: cluster, as: self.scope.isComplete ? .fault : .warning)
-        return await dns + self.serviceFindings(nodes, in: cluster, of: fleet, own: facts.internalIP) + reach + proxy.findings
-    }
-
-    /// - Parameter own: this controller's InternalIP.
-    private func serviceFindings(
-        _ nodes: [NodeHealth], in cluster: ClusterFacts, of fleet: Fleet, own: IPAddress?
-    ) async -> [Finding] {
-        let online: [NodeRow] = fleet.machines.filter { $0.role != .other && $0.state == .online }
-        let byAddress: [String?: String] = Dictionary(online.map { ($0.nodeAddress, $0.name) }) { first, _ in first }
-        let names = Set<String>(online.map(\.name))
-        var senders: [String: String?] = [:]
-        for node in nodes.map(\.node) {
-            let daemon: String? = names.contains(node.name) ? node.name : node.internalIPv4.flatMap { byAddress["\($0)"] }
-            if own != nil, node.internalIPv4 == own {
-                senders.updateValue(nil, forKey: node.name)
-            } else if let daemon {
-                senders[node.name] = daemon
-            }
-        }
-        let plan: [[ServiceUse]] = ServiceProbe.plan(for: nodes, senders: senders, among: cluster.services, now: .now())
-        return ServiceDiagnosis.findings(
-            await ServiceProbe(timeout: self.timeout).run(plan, by: fleet, from: nodes.first?.sourcePod))
+        let probe = ServiceProbe(fleet: fleet, pod: nodes.first?.sourcePod, timeout: self.timeout)
+        let uses: [ServiceUse] = await probe.uses(by: nodes, of: cluster.services, rereading: self.rereadServices)
+        return await dns + ServiceDiagnosis.findings(uses) + reach + proxy.findings
     }
 
     /// The connections that others open: the workers' from a controller, and a controller's from a worker.

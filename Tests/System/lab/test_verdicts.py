@@ -78,3 +78,10 @@ def test_a_missing_cni_plugin():
         _shell("w1", r"""sed -i 's/"type": *"bridge"/"type": "nowhere"/' /etc/cni/net.d/*""")
         kubectl("run", "stuck", "--image=localhost/tools:lab", '--overrides={"spec": {"nodeName": "w1"}}')
         said("w1", "look at the CNI there")
+
+
+def test_a_node_without_gotunnel_whose_firewall_drops_only_the_workers_overlay():
+    with _fault(lambda: _shell("n1", "nft delete table ip wall")) as said:
+        _shell("n1", "nft 'table ip wall { chain in { type filter hook input priority 0; "
+                     "ip saddr 198.19.0.0/16 udp dport 8472 drop; }; }'")
+        said("does not reach the pod", "on n1")

@@ -100,6 +100,7 @@ extension SharedSettings {
     /// A key that 0.8.0 cannot read; nil if there is none.
     fileprivate var keyOfThisVersion: String? {
         if self.isolatedNodes != nil { return "isolated_nodes" }
+        if self.services.contains(where: { $0.mappedBy != nil }) { return "mapped_by" }
         return (self.clients ?? []).contains { $0.nodeNetwork != nil } ? "node_network" : nil
     }
 }

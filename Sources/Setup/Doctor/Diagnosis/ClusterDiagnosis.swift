@@ -14,8 +14,7 @@ enum ClusterDiagnosis {
     /// What Kubernetes holds against the Nodes whose kubelet answers. For the others, their silence is the finding.
     /// - Parameter isComplete: without `--nodes` all is only a warning, because a script may run `doctor` before a Node has its CNI.
     static func readiness(_ facts: ClusterFacts, isComplete: Bool) -> [Finding] {
-        let silent = Set<String>(facts.kubelets.filter { if case .connected? = $0.outcome { false } else { true } }.map(\.node))
-        let nodes: [Node] = facts.kubelets.isEmpty ? [] : facts.nodes.filter { !silent.contains($0.name) }
+        let nodes: [Node] = facts.nodesWithKubelet
         let complaints: [Finding] = nodes.compactMap { node in
             node.complaint.map {
                 Finding(

@@ -30,6 +30,12 @@ struct ClusterFacts: Sendable {
 
     var nodes: [Node] { if case .nodes(let nodes)? = self.access { nodes } else { [] } }
 
+    /// Those whose kubelet has answered.
+    var nodesWithKubelet: [Node] {
+        let names = Set<String>(self.kubelets.compactMap { if case .connected? = $0.outcome { $0.node } else { nil } })
+        return self.nodes.filter { names.contains($0.name) }
+    }
+
     /// One for each Node outside the control plane that has any.
     var workerPods: [HostPort] { self.nodes.filter { !$0.isControlPlane }.compactMap { self.pods[$0.name]?.first } }
 }

@@ -23,7 +23,20 @@ struct NodeHealth: Sendable {
         var reachedPod: HostPort? { self.pods.first { $0.failure == nil }?.target }
     }
 
+    /// Who can send from a Node.
+    enum Agent: Sendable, Equatable {
+        case thisMachine
+        case daemon(String)
+        /// Its daemon is offline, or the machines are unknown.
+        case absent
+        /// It runs no gotunnel, and needs routes by hand.
+        case withoutDaemon
+        /// The same, but `isolated_nodes` says that it does without the workers.
+        case isolated
+    }
+
     var node: Node
+    var agent: Agent = .absent
     /// Its address as the server knows it, if it is or was a worker.
     var route: NodeAddressStatus?
     var echo: Echo = .untried

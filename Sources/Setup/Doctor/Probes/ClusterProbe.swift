@@ -32,6 +32,16 @@ struct ClusterProbe {
         return facts
     }
 
+    /// Nil if the cluster cannot be read.
+    func services() async -> [SampleService]? {
+        // The check `kubernetes` reports that.
+        let watcher: KubernetesWatcher? = self.settings.kubernetes.flatMap { kubernetes in
+            try? KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: self.environment.files)
+        }
+        guard case .nodes = await self.access(watcher) else { return nil }
+        return watcher?.withView { $0.sampleServices }
+    }
+
     /// Runs the server's own watcher until it has loaded everything, which also tests the permissions.
     private func access(_ watcher: KubernetesWatcher?) async -> ClusterFacts.Access {
         guard let watcher else { return .kubeconfigUnusable }

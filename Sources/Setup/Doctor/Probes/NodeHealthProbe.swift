@@ -22,10 +22,11 @@ struct NodeHealthProbe: Sendable {
         let kubelets = Dictionary(self.cluster.kubelets.map { ($0.node, $0.outcome) }) { $1 }
         let ipv4: [NodeAddressStatus] = self.network.others.filter { !$0.ipv6 }
         let byWorker: [String?: [NodeAddressStatus]] = Dictionary(grouping: ipv4, by: \.worker)
-        let unowned: [NodeAddressStatus] = ipv4.filter { $0.problem?.kind == .outOfReach }
+        let unowned: [String?: [NodeAddressStatus]] = Dictionary(
+            grouping: ipv4.filter { $0.problem?.kind == .outOfReach }, by: \.address)
         let all: [NodeHealth] = self.cluster.nodes.map { node in
             let route: NodeAddressStatus? =
-                byWorker[node.name]?.first ?? unowned.first { $0.address == node.internalIPv4?.description }
+                byWorker[node.name]?.first ?? unowned[node.internalIPv4?.description]?.first
             return NodeHealth(node: node, route: route, kubelet: kubelets[node.name] ?? nil)
         }
         if let only {
@@ -44,8 +45,9 @@ struct NodeHealthProbe: Sendable {
         let selection = self.selection
         let pods: [PodNamespace?] = Array(PodNamespace.all().prefix(Self.sourcePods))
         let done = Mutex(0)
+        let routes: [String: NodeAddressStatus] = Dictionary(self.network.others.map { ($0.address, $0) }) { first, _ in first }
         return await selection.concurrentMap(width: Self.concurrentNodes) { known in
-            let health = await self.examine(known, from: pods.isEmpty ? [nil] : pods)
+            let health = await self.examine(known, from: pods.isEmpty ? [nil] : pods, routes: routes)
             done.withLock { count in
                 count += 1
                 self.scope.progress(count, selection.count)
@@ -54,7 +56,10 @@ struct NodeHealthProbe: Sendable {
         }
     }
 
-    private func examine(_ known: NodeHealth, from sources: [PodNamespace?]) async -> NodeHealth {
+    /// - Parameter routes: by address.
+    private func examine(
+        _ known: NodeHealth, from sources: [PodNamespace?], routes: [String: NodeAddressStatus]
+    ) async -> NodeHealth {
         guard let address = known.node.internalIPv4 else { return known }
         let probe = PathProbe(timeout: self.timeout)
         // Without IPv6 between Nodes, an overlay may still carry that of the pods.
@@ -72,7 +77,7 @@ struct NodeHealthProbe: Sendable {
         health.pods = attempts.filter { $0.target.address?.isIPv6 == false }
         health.ipv6.pods = attempts.filter { $0.target.address?.isIPv6 ?? false }
         let own: [String] = [known.node.internalIPv6, address.node?.uniqueLocal.ip].compactMap { $0?.description }
-        health.ipv6.route = self.network.others.first { own.contains($0.address) }
+        health.ipv6.route = own.lazy.compactMap { routes[$0] }.first
         if let pod = health.reachedPod?.address { health.podEcho = await probe.echo(pod) }
         health.echo = await echo
         health.ipv6.echo = await ipv6Echo.first ?? .untried

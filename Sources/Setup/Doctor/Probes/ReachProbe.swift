@@ -9,7 +9,7 @@ struct Reach: Sendable, Equatable {
         case lanHost
         /// This controller's apiserver or kubelet.
         case controller
-        /// A pod on that worker, which has answered this controller.
+        /// A pod on that Node, which has answered this controller.
         case pod(node: String)
     }
 
@@ -28,6 +28,8 @@ struct ReachProbe: Sendable {
     let timeout: Duration
 
     private static let lanTargetLimit: Int = 32
+    /// With the others, they fit into one inquiry.
+    private static let otherNodeLimit: Int = 24
 
     /// Only single addresses can be tried, each at the first port of each of its ranges.
     var lanTargets: [HostPort] {
@@ -46,7 +48,8 @@ struct ReachProbe: Sendable {
         }
     }
 
-    /// Each worker tries this controller, the LAN hosts and a pod on the next worker, so the work is linear.
+    /// Each worker tries this controller, the LAN hosts and a pod on the next worker, so the work is linear. The workers
+    /// share the Nodes without a daemon among them, because nothing else shows whether their firewalls admit a worker's overlay.
     /// - Parameter own: the ports of this controller that workers need.
     func plan(for nodes: [NodeHealth], own: [HostPort]) -> [[Reach]] {
         let workers: [NodeHealth] = nodes.filter { $0.route?.worker != nil && !NodeHealthDiagnosis.isOutOfReach($0) }
@@ -54,7 +57,8 @@ struct ReachProbe: Sendable {
         let lanTargets: [HostPort] = self.lanTargets
         // How many of those this worker and the ones before it are.
         var passed: Int = 0
-        return workers.map { worker in
+        let others: [NodeHealth] = nodes.filter { $0.agent == .withoutDaemon }
+        return workers.enumerated().map { index, worker in
             let sender: String? = worker.route?.worker
             var reaches: [Reach] = own.map {
                 Reach(purpose: .controller, sender: sender, target: $0, receiver: $0.address?.description)
@@ -66,6 +70,11 @@ struct ReachProbe: Sendable {
             {
                 reaches.append(
                     Reach(purpose: .pod(node: next.node.name), sender: sender, target: pod, receiver: next.route?.worker))
+            }
+            for other in stride(from: index, to: others.count, by: workers.count).prefix(Self.otherNodeLimit).map({ others[$0] })
+            {
+                guard let pod = other.reachedPod else { continue }
+                reaches.append(Reach(purpose: .pod(node: other.node.name), sender: sender, target: pod))
             }
             return reaches
         }

@@ -6,6 +6,9 @@ import Support
 
 /// Has each Node use the Services that its pods need: this one from a pod, and the others by their daemons.
 struct ServiceProbe: Sendable {
+    let fleet: Fleet
+    /// One of this Node's; nil for the machine itself.
+    let pod: PodNamespace?
     let timeout: Duration
 
     /// A NetworkPolicy may close one.
@@ -13,21 +16,32 @@ struct ServiceProbe: Sendable {
     /// By then every kube-proxy has a new Service's rules.
     private static let settlingMilliseconds: Int64 = 30_000
 
+    /// A failure counts only if it repeats, and its Service is still the same: in a busy cluster, pods come and go meanwhile.
+    func uses(
+        by nodes: [NodeHealth], of services: [SampleService], rereading: () async -> [SampleService]?
+    ) async -> [ServiceUse] {
+        let first: [ServiceUse] = await self.run(Self.plan(for: nodes, among: services, now: .now()))
+        guard ServiceDiagnosis.findings(first).contains(where: { $0.status == .fault || $0.status == .warning }) else {
+            return first
+        }
+        func hasFailed(_ use: ServiceUse) -> Bool { !use.hasArrived && use.outcome.result != .untried }
+        let second: [ServiceUse] = await self.run(Array(Dictionary(grouping: first.filter(hasFailed), by: \.node).values))
+        let present: [String: SampleService] = Dictionary((await rereading() ?? services).map { ($0.name, $0) }) { $1 }
+        return first.filter { !hasFailed($0) } + second.filter { present[$0.service.name] == $0.service }
+    }
+
     /// Takes time in proportion to the Nodes plus the Services.
-    /// - Parameter senders: by Node, its daemon, or nil for this machine. A Node that is missing is not asked.
-    static func plan(
-        for nodes: [NodeHealth], senders: [String: String?], among services: [SampleService], now: Timestamp
-    ) -> [[ServiceUse]] {
+    static func plan(for nodes: [NodeHealth], among services: [SampleService], now: Timestamp) -> [[ServiceUse]] {
         // What does not answer this controller is reported as that, and not once more for each Node.
         let reached = Set<HostPort>(nodes.flatMap(\.pods).filter { $0.failure == nil }.map(\.target))
         let refusing = Set<HostPort>(nodes.flatMap(\.pods).filter(\.isRefused).map(\.target))
-        let broken = Set<String>(nodes.filter { $0.reachedPod == nil }.map(\.node.name))
+        let broken = Set<String>(nodes.filter { $0.reachedPod == nil || $0.agent == .isolated }.map(\.node.name))
         let settledBefore: String = "\(Timestamp(milliseconds: now.milliseconds - Self.settlingMilliseconds))"
         let settled: [SampleService] = services.filter { $0.created < settledBefore && !$0.endpoints.isEmpty }
         let working: [SampleService] = settled.filter {
             $0.nodes.isDisjoint(with: broken) && $0.endpoints.contains(where: reached.contains)
         }
-        // The cluster's own mind a connection without a request least.
+        // The cluster's own Services come first, because they do not mind a connection without a request.
         let ranked: [SampleService] = working.filter(\.isSystems) + working.filter { !$0.isSystems }
         let byNode: [String?: [SampleService]] = Dictionary(grouping: ranked.filter { $0.nodes.count == 1 }, by: \.nodes.first)
         let dns: SampleService? = settled.first(where: \.isDNS)
@@ -35,7 +49,8 @@ struct ServiceProbe: Sendable {
         let newest: SampleService? = settled.filter { $0 != apiserver }.max { $0.created < $1.created }
         return nodes.filter { $0.node.isReady && !NodeHealthDiagnosis.isOutOfReach($0) }.compactMap { health in
             let name: String = health.node.name
-            guard let sender = senders[name] else { return nil }
+            let sender: String? = if case .daemon(let daemon) = health.agent { daemon } else { nil }
+            guard sender != nil || health.agent == .thisMachine else { return nil }
             let chosen: [(ServiceUse.Purpose, [SampleService?])] = [
                 // A worker's client takes the connections to the apiserver, and its own diagnosis tries them.
                 (.dns, [dns]), (.apiserver, health.route == nil ? [apiserver] : []), (.newest, [newest]),
@@ -52,16 +67,15 @@ struct ServiceProbe: Sendable {
         }
     }
 
-    /// - Parameter pod: one of this Node's; nil for the machine itself.
-    func run(_ plan: [[ServiceUse]], by fleet: Fleet, from pod: PodNamespace?) async -> [ServiceUse] {
+    private func run(_ plan: [[ServiceUse]]) async -> [ServiceUse] {
         let deadline: ContinuousClock.Instant = .now + self.timeout * 12
         let tried: [[ServiceUse]] = await plan.concurrentMap(width: 32) { uses in
             let probes: [Probe] = uses.compactMap(\.probe)
             var outcomes: [Probe.Outcome] = probes.map { _ in Probe.Outcome(.untried, "time ran out") }
             if let sender = uses.first?.sender {
-                if .now < deadline { outcomes = await fleet.send(probes, as: .use, from: sender, waiting: self.timeout) }
+                if .now < deadline { outcomes = await self.fleet.send(probes, as: .use, from: sender, waiting: self.timeout) }
             } else {
-                outcomes = await probes.concurrentMap { await self.outcome(of: $0, from: pod) }
+                outcomes = await probes.concurrentMap { await self.outcome(of: $0) }
             }
             return zip(uses, outcomes).map { use, outcome in
                 var use: ServiceUse = use
@@ -72,7 +86,7 @@ struct ServiceProbe: Sendable {
         return Array(tried.joined())
     }
 
-    private func outcome(of probe: Probe, from pod: PodNamespace?) async -> Probe.Outcome {
+    private func outcome(of probe: Probe) async -> Probe.Outcome {
         let own: Probe.Outcome = await ServiceCall(by: ProbeSender(timeout: self.timeout)).outcome(of: probe)
         guard let pod, own.failure == nil else { return own }
         var sender = ProbeSender(timeout: self.timeout)

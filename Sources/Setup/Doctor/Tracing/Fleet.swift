@@ -1,5 +1,7 @@
+import Addresses
 import AdminClient
 import AdminModel
+import Settings
 import Support
 
 /// A machine that runs both daemons has one name for them.
@@ -36,6 +38,30 @@ struct Fleet: Sendable {
     }
 
     func daemon(at nameOrAddress: String) -> String? { self.machine(at: nameOrAddress)?.name }
+
+    /// Gives each Node its `agent`.
+    /// - Parameter own: this controller's InternalIP.
+    func placing(_ nodes: [NodeHealth], own: IPAddress?) async -> [NodeHealth] {
+        let keys: [(String?, NodeRow)] = self.machines.map { ($0.name, $0) } + self.machines.map { ($0.nodeAddress, $0) }
+        let rows: [String?: NodeRow] = Dictionary(keys) { first, _ in first }
+        // Without the settings, an isolated Node is tried like any other.
+        let text: String? = try? await self.admin.settings().text
+        let isolated: [NamePattern] = text.flatMap { try? SharedSettings(parsing: $0, name: "settings").isolatedNodes } ?? []
+        return nodes.map { known in
+            var health: NodeHealth = known
+            guard let address = known.node.internalIPv4, let row = rows[known.node.name] ?? rows["\(address)"] else {
+                return health
+            }
+            if address == own {
+                health.agent = .thisMachine
+            } else if row.role == .other {
+                health.agent = isolated.contains { $0.matches(known.node.name) } ? .isolated : .withoutDaemon
+            } else if row.state == .online {
+                health.agent = .daemon(row.name)
+            }
+            return health
+        }
+    }
 
     func ask(_ machine: String, as role: NodeRow.Role? = nil, _ inquiry: Inquiry) async -> InquiryAnswer {
         do { return try await self.admin.inquire(inquiry, of: machine, as: role) } catch {
