@@ -138,8 +138,9 @@ package struct AccessPolicy: Sendable, Equatable {
         guard let user = protectedPorts[port], !((entry?.ports ?? []) + (own.ports ?? [])).contains(port...port) else {
             return .allowed
         }
+        let tie: String = user.hasPrefix("service ") ? "; if the service is to lead here, give it mapped_by" : ""
         return .refuse(
-            "mapped port \(port) is a port of \(user): choose another, or list it individually in \(own.portsKey(entry))")
+            "mapped port \(port) is a port of \(user): choose another, or list it individually in \(own.portsKey(entry))\(tie)")
     }
 
     /// Whether `client` may open streams to `service`.

@@ -15,8 +15,6 @@ package struct ProbeSender: Sendable {
     package var open: @Sendable (_ family: CInt, __socket_type, _ transport: CInt) -> CInt = {
         socket($0, CInt($1.rawValue | SOCK_CLOEXEC.rawValue), $2)
     }
-    /// The hop limit with which a packet passes this machine's rules, and ends at the next router. A pod's needs one more.
-    package var hopsToOwnRules: CInt = 1
     /// Takes a connected socket over, and goes on with it.
     package var conversation: (@Sendable (CInt) async -> Probe.Outcome)?
 

@@ -11,6 +11,15 @@ import Support
 /// A server must not be able to scan the network that this machine is in. So the first packet ends at the next router, and nothing
 /// follows if the machine's rules have left its address as it was.
 package struct ServiceCall: Sendable {
+    private enum Fate {
+        case translated(to: HostPort)
+        case unchanged
+        /// A pod or a rule on this machine has answered within the call, which erases the conntrack entry.
+        case refusedHere
+        /// A rule has dropped it, as a worker's daemon does with one that still has a ClusterIP.
+        case untracked
+    }
+
     private let sender: ProbeSender
 
     private static let dnsAttempts: Int = 3
@@ -19,19 +28,23 @@ package struct ServiceCall: Sendable {
 
     /// - Parameter probe: a connection, or a query to the cluster's DNS.
     package func outcome(of probe: Probe) async -> Probe.Outcome {
-        guard probe.kind == .tcp || probe.kind == .dns, let address = IPAddress(probe.address), Self.mayBeClusterIP(address),
-            let service = HostPort(host: .address(address), port: Int(probe.port))
+        // An IPv4-mapped address would be judged as IPv6, and sent as IPv4.
+        guard probe.kind == .tcp || probe.kind == .dns, let address = IPAddress(probe.address), !address.isIPv6,
+            Self.mayBeClusterIP(address), let service = HostPort(host: .address(address), port: Int(probe.port))
         else { return Probe.Outcome(.untried, "its address is in this machine's own network, or has no route") }
-        // Nil with eBPF, which translates before conntrack sees anything.
-        let endpoint: HostPort? = self.translation(of: service)
-        guard endpoint != service || Self.isHeldForIPVS(address) else { return Probe.Outcome(.untranslated) }
+        let endpoint: HostPort?
+        switch Self.fateOfFirstPacket(to: service) {
+        case .translated(let destination): endpoint = destination
+        case .refusedHere: return Probe.Outcome(.refused, "connection refused")
+        case .unchanged where Self.isHeldForIPVS(address): endpoint = nil
+        // Its eBPF translates before conntrack sees anything.
+        case .untracked where Self.hasCilium: endpoint = nil
+        case .unchanged, .untracked: return Probe.Outcome(.untranslated)
+        }
         var outcome: Probe.Outcome =
             probe.kind == .dns
             ? await self.resolve(at: probe, address) : await self.sender.send(Probe(.tcp, to: service) ?? probe)
-        // On a worker, the daemon's rules drop a packet that still has a ClusterIP, so conntrack never keeps it. A local
-        // pod's refusal leaves no entry either.
-        if endpoint == nil, outcome.result == .failed, !Self.hasCilium { return Probe.Outcome(.untranslated) }
-        outcome.endpoint = endpoint == service ? nil : endpoint?.description
+        outcome.endpoint = endpoint?.description
         return outcome
     }
 
@@ -56,17 +69,21 @@ package struct ServiceCall: Sendable {
             }
     }
 
-    /// Sends one SYN with a hop limit of 1, and asks conntrack where it has gone.
-    private func translation(of service: HostPort) -> HostPort? {
-        guard let target = try? SocketAddress(ipAddress: "\(service.host)", port: service.port) else { return nil }
-        let descriptor: CInt = self.sender.open(target.protocol.rawValue, SOCK_STREAM, 0)
-        guard descriptor >= 0 else { return nil }
+    /// Sends one SYN with a hop limit of 1, and asks conntrack at once where it has gone.
+    private static func fateOfFirstPacket(to service: HostPort) -> Fate {
+        let descriptor: CInt = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         defer { close(descriptor) }
-        let (level, option): (Int, CInt) = target.protocol == .inet6 ? (IPPROTO_IPV6, IPV6_UNICAST_HOPS) : (IPPROTO_IP, IP_TTL)
-        setsockopt(descriptor, CInt(level), option, [self.sender.hopsToOwnRules], socklen_t(MemoryLayout<CInt>.size))
-        _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
-        _ = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) }
-        return ProbeSender.localAddress(of: descriptor).flatMap { Conntrack.destination(from: $0, to: service) }
+        var size = socklen_t(MemoryLayout<CInt>.size)
+        guard let target = try? SocketAddress(ipAddress: "\(service.host)", port: service.port),
+            setsockopt(descriptor, CInt(IPPROTO_IP), IP_TTL, [CInt(1)], size) == 0
+        else { return .unchanged }
+        var code: CInt = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
+        if code == EINPROGRESS { getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) }
+        guard code != ECONNREFUSED else { return .refusedHere }
+        guard let source = ProbeSender.localAddress(of: descriptor),
+            let destination = Conntrack.destination(from: source, to: service)
+        else { return .untracked }
+        return destination == service ? .unchanged : .translated(to: destination)
     }
 
     /// Asks for two names that no other server has: one depends on the cluster's domain, and the other on its reverse zone.

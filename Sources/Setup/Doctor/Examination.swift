@@ -87,7 +87,7 @@ package struct Examination: Sendable {
                 .init(config: path, checks: validity + [Finding(.daemon, .skipped, "the other checks need the configuration")])
             ]
         }
-        sections[0].checks.insert(contentsOf: validity, at: 0)
+        sections[0].checks.insert(contentsOf: validity + (unused.map { [UnusedSection.finding($0)] } ?? []), at: 0)
         return sections
     }
 

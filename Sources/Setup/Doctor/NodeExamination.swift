@@ -112,7 +112,7 @@ struct NodeExamination: Sendable {
         async let proxy: KubeProxyFacts = KubeProxyProbe(timeout: self.timeout).facts(listing)
         guard let cluster, let fleet else { return await reach + proxy.findings }
         let dns: [Finding] = ServiceDiagnosis.dns(in: cluster, as: self.scope.isComplete ? .fault : .warning)
-        let probe = ServiceProbe(fleet: fleet, pod: nodes.first?.sourcePod, timeout: self.timeout)
+        let probe = ServiceProbe(fleet: fleet, timeout: self.timeout)
         let uses: [ServiceUse] = await probe.uses(by: nodes, of: cluster.services, rereading: self.rereadServices)
         return await dns + ServiceDiagnosis.findings(uses) + reach + proxy.findings
     }

@@ -1,5 +1,7 @@
 """Faults beside the tunnel, which `nodes`, `expose` and `doctor` must not call healthy or blame on another machine."""
 
+import json
+
 import pytest
 from tunnelkit import commands
 from tunnelkit.commands import wait_for
@@ -7,7 +9,7 @@ from tunnelkit.hosts import run, serve
 
 from support.doctor import doctor
 
-pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
+pytestmark = [pytest.mark.root, pytest.mark.needs("nft", "curl")]
 C1, SHOP = "203.0.113.11", "198.51.100.11"
 
 
@@ -37,7 +39,7 @@ def test_a_link_that_keeps_breaking(shop):
     dead = set()
     for _ in range(4):
         assert findings(shop) == ""
-        dead |= wait_for("w1 has a new link", lambda: ports() - dead)
+        dead.update(wait_for("w1 has a new link", lambda: ports() - dead))
         shop.wait_for_links("w1", 1)
         shell(shop, "router", f"nft add element ip fault dead {{ {', '.join(dead)} }}")
     wait_for("nodes says so", lambda: "its link to c1 keeps breaking" in findings(shop))
@@ -75,3 +77,18 @@ def test_a_mapped_port_that_dnat_takes_is_a_fault_at_expose_and_later(shop):
     wait_for("it is healthy", lambda: [row["healthy"] for row in shop["c1"].ctl("exposures")] == [True])
     shell(shop, "c1", take)
     wait_for("nodes says so", lambda: "DNAT" in findings(shop))
+
+
+def test_a_server_cannot_use_a_workers_lan_as_a_service(world):
+    world.host("c1", C1)
+    world.site("router", SHOP, w1="192.168.1.11", camera="192.168.1.20")
+    world.init("c1")
+    world.join("w1")
+    serve("camera", 80)
+    shell(world, "w1", "ip -6 route add default dev eth0; nft 'table ip fast { chain out { "
+                       "type filter hook output priority -300; tcp dport 80 notrack; }; }'")
+    shell(world, "w1", "ip route add 192.168.1.20/32 via 192.168.1.1")
+    probes = [{"kind": "tcp", "address": address, "port": 80, "tag": 70000} for address in ("192.168.1.20", "::ffff:192.168.1.20")]
+    body = json.dumps({"machine": "w1", "inquiry": {"action": "use", "probes": probes, "milliseconds": 1000}})
+    answer = commands.run("curl", "-sS", "--unix-socket", world["c1"].admin.path, "--json", body, "http://localhost/v1/inquire")
+    assert [outcome["result"] for outcome in json.loads(answer)["outcomes"]] == ["untranslated", "untried"]

@@ -146,3 +146,15 @@ def test_a_stop_signal_in_the_last_moments_of_the_old_program(pair, delay_ms):
     time.sleep(delay_ms / 4000)
     os.kill(process.pid, signal.SIGTERM)
     assert process.wait(TIMEOUT) == 0
+
+
+def test_a_service_is_not_tied_to_a_worker_that_has_only_asked_for_its_port(pair):
+    c1, worker = pair.controllers[0], pair.worker("w1")
+    with socket.create_server((LOOPBACK, 0)) as database:
+        port = database.getsockname()[1]
+        c1.drop_in(f"exposures: {{ports: ['{port - 1}-{port}']}}")
+        pair.run(c1, "reload")
+        worker.drop_in(f"exposures: [{{name: x, target: '{LOOPBACK}:{port}', remote_port: {port}}}]", "greedy")
+        pair.run(worker, "reload")
+        wait_for("it is refused", lambda: [row["healthy"] for row in c1.ctl("exposures")] == [False])
+        assert "mapped port" not in pair.run(c1, "service", "add", "db", port)

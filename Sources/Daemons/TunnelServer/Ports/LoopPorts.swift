@@ -268,9 +268,17 @@ final class LoopPorts {
             let call = SelfCall(to: address, port: port.number)
         else { return self.conclude(port, diversion: nil) }
         self.table[port]?.call = call
+        self.watch(call, at: port, looks: 2)
+    }
+
+    /// The call has gone elsewhere if it is found so at each look. The listener ends this by accepting it.
+    private func watch(_ call: SelfCall, at port: ListenPort, looks: Int) {
         self.environment.eventLoop.assumeIsolated().scheduleTask(in: SelfCall.patience) { [weak self, weak call] in
-            guard let self, let call, self.table[port]?.call === call else { return }
-            self.conclude(port, diversion: call.hasOpened ? PortProblem.text(diverted: "\(call.target)") : nil)
+            guard let self, let call, self.table[port]?.call === call, case .bound(let listener)? = self.table[port]?.state
+            else { return }
+            guard call.hasOpened(besides: listener) else { return self.conclude(port, diversion: nil) }
+            guard looks == 1 else { return self.watch(call, at: port, looks: looks - 1) }
+            self.conclude(port, diversion: PortProblem.text(diverted: "\(call.target)"))
         }
     }
 

@@ -10,8 +10,8 @@ final class SelfCall {
     private let descriptor: CInt
     private let sourcePort: Int
 
-    /// A listener in the same process gets it within a turn of the event loop.
-    static let patience: TimeAmount = .milliseconds(300)
+    /// The time for it to open, and again for the event loop to pass it on once it has left the listener's backlog.
+    static let patience: TimeAmount = .milliseconds(150)
 
     /// Nil if it cannot be made.
     /// - Parameter listener: the address that the port is bound to.
@@ -22,6 +22,8 @@ final class SelfCall {
         else { return nil }
         let type = CInt(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         let descriptor: CInt = socket(address.protocol.rawValue, type, 0)
+        // Its source port may be one that is about to be mapped.
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, [CInt(1)], socklen_t(MemoryLayout<CInt>.size))
         // A reset leaves nothing in TIME_WAIT.
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, [linger(l_onoff: 1, l_linger: 0)], socklen_t(MemoryLayout<linger>.size))
         let isUnderWay: Bool = address.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 || errno == EINPROGRESS }
@@ -36,8 +38,16 @@ final class SelfCall {
 
     deinit { close(self.descriptor) }
 
-    /// A firewall that drops or rejects it says nothing about other machines' connections.
-    var hasOpened: Bool {
+    /// Whether it is open, and does not wait at the listener. A firewall that drops or rejects it says nothing about other
+    /// machines' connections.
+    func hasOpened(besides listener: LocalListener) -> Bool {
+        guard self.hasOpened, let descriptor = listener.duplicate() else { return false }
+        defer { close(descriptor) }
+        var backlog = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&backlog, 1, 0) == 0
+    }
+
+    private var hasOpened: Bool {
         var peer = sockaddr()
         var size = socklen_t(MemoryLayout<sockaddr>.size)
         return getpeername(self.descriptor, &peer, &size) == 0

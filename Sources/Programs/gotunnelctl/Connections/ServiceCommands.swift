@@ -77,13 +77,13 @@ struct ServiceCommands: AsyncParsableCommand {
             ).print(output)
         }
 
-        /// The one that has the target as its mapped port.
+        /// The one that has the target as its mapped port. One that is unhealthy may only have asked for another program's.
         private func exposure(at target: TargetAddress) async throws -> ExposureRow? {
             guard let address = target.hostPort, address.host.isLocal(among: Addresses.Host.ofThisMachine),
                 case .server = try await connection.client.status()
             else { return nil }
             let rows: [ExposureRow] = try AdminClient.decode(try await connection.client.list("exposures", ListQuery()).body)
-            return rows.first { $0.port == address.port && $0.protocol == nil && $0.blockedOn == nil }
+            return rows.first { $0.port == address.port && $0.protocol == nil && $0.healthy }
         }
     }
 

@@ -4,11 +4,9 @@ import Kubernetes
 import PacketTrace
 import Support
 
-/// Has each Node use the Services that its pods need: this one from a pod, and the others by their daemons.
+/// Has each Node use the Services that its pods need. The machine itself calls, because a NetworkPolicy may hold any pod back.
 struct ServiceProbe: Sendable {
     let fleet: Fleet
-    /// One of this Node's; nil for the machine itself.
-    let pod: PodNamespace?
     let timeout: Duration
 
     /// A NetworkPolicy may close one.
@@ -75,7 +73,9 @@ struct ServiceProbe: Sendable {
             if let sender = uses.first?.sender {
                 if .now < deadline { outcomes = await self.fleet.send(probes, as: .use, from: sender, waiting: self.timeout) }
             } else {
-                outcomes = await probes.concurrentMap { await self.outcome(of: $0) }
+                outcomes = await probes.concurrentMap {
+                    await ServiceCall(by: ProbeSender(timeout: self.timeout)).outcome(of: $0)
+                }
             }
             return zip(uses, outcomes).map { use, outcome in
                 var use: ServiceUse = use
@@ -84,14 +84,5 @@ struct ServiceProbe: Sendable {
             }
         }
         return Array(tried.joined())
-    }
-
-    private func outcome(of probe: Probe) async -> Probe.Outcome {
-        let own: Probe.Outcome = await ServiceCall(by: ProbeSender(timeout: self.timeout)).outcome(of: probe)
-        guard let pod, own.failure == nil else { return own }
-        var sender = ProbeSender(timeout: self.timeout)
-        sender.open = { family, type, _ in pod.makeSocket(family, type) }
-        sender.hopsToOwnRules = 2
-        return await ServiceCall(by: sender).outcome(of: probe)
     }
 }
