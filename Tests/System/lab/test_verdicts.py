@@ -85,3 +85,16 @@ def test_a_node_without_gotunnel_whose_firewall_drops_only_the_workers_overlay()
         _shell("n1", "nft 'table ip wall { chain in { type filter hook input priority 0; "
                      "ip saddr 198.19.0.0/16 udp dport 8472 drop; }; }'")
         said("does not reach the pod", "on n1")
+
+
+def test_a_dead_admission_webhook():
+    hook = {
+        "name": "dead.example.org", "admissionReviewVersions": ["v1"], "sideEffects": "None",
+        "clientConfig": {"service": {"namespace": "default", "name": "gone"}},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]}
+    configuration = json.dumps({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "dead"},
+        "webhooks": [hook]})
+    with _fault(lambda: kubectl("delete", "validatingwebhookconfiguration", "dead")) as said:
+        kubectl("create", "-f", "-", stdin=configuration)
+        said("no pod can be created", "dead.example.org")

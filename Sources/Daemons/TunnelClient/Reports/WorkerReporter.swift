@@ -64,13 +64,14 @@ final class WorkerReporter {
     }
 
     private static func findings(aboutLineOf links: ServerLinks) -> [DaemonReport.Finding] {
-        let losses: [DaemonReport.Finding] = links.connections.compactMap { connection in
-            connection.session?.measureLoss(pings: 4).map {
-                .init(losing: $0, from: links.settings.name, to: connection.peer?.name ?? "")
-            }
+        let losses: [(server: String, percentage: Int)] = links.connections.compactMap { connection in
+            connection.session?.measureLoss(pings: 4).map { (connection.peer?.name ?? "", $0) }
+        }
+        let loss: DaemonReport.Finding? = losses.map(\.percentage).max().map {
+            .init(losing: $0, from: links.settings.name, to: PrintableText.list(losses.map(\.server), limit: 3))
         }
         let breaks: DaemonReport.Finding? = links.breaks.problem(now: links.now).map { .init(ReportedFinding.line, $0) }
-        return [breaks, losses.first].compactMap(\.self)
+        return [breaks, loss].compactMap(\.self)
     }
 }
 

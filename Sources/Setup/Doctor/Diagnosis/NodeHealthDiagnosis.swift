@@ -175,7 +175,7 @@ enum NodeHealthDiagnosis {
         let remedy: String =
             health.route == nil ? "see whether it runs there, and listens at the InternalIP" : Self.examine(health)
         var lead: Lead? = Self.kubeletLead(health)
-        lead?.remedyIfNothingListens = "start the kubelet there, or the agent of k3s or RKE2"
+        lead?.remedyIfNothingListens = "start the kubelet there, or the agent of k3s or RKE2; if it keeps ending, see its journal"
         return Self.problem(message: "its kubelet does not answer (\(reason))", remedy: remedy, lead: lead)
     }
 

@@ -22,6 +22,11 @@ enum PulseDiagnosis {
                 .kubernetes, .fault, about: node, "its pod \(pods[0].name) cannot start: \(pods[0].reason.suffix(300))",
                 remedy: "the tunnel works, so look at \(layer) there")
         }
-        return leaders + sandboxes.limited() + agents.limited()
+        let webhook: Finding? = pulse.webhookFailure.map {
+            Finding(
+                .kubernetes, .fault, about: "admission", "no pod can be created: \($0)",
+                remedy: "look at that webhook's pods and at their Nodes; if its software is gone, delete its configuration")
+        }
+        return leaders + [webhook].compactMap(\.self) + sandboxes.limited() + agents.limited()
     }
 }

@@ -272,7 +272,7 @@ struct ServerDiagnosis {
         if let limit = subject.endpoint.packetLimit {
             return subject.finding(
                 .mtu, subject.severity, "path MTU black hole: packets of \(limit) bytes pass, but full-sized ones are dropped",
-                remedy: "run ip link set DEVICE mtu \(limit), or let ICMP \"packet too big\" through on the path")
+                remedy: "run ip link set DEVICE mtu \(limit) for the uplink, or let ICMP \"packet too big\" through on the path")
         }
         guard !subject.endpoint.isErratic else { return subject.finding(.mtu, .skipped, "too many connections stall") }
         guard case .answered = subject.endpoint.outcome else { return Self.unmeasured(.mtu, subject) }

@@ -33,8 +33,9 @@ enum ServiceDiagnosis {
         let byNode: [String: [ServiceUse]] = Dictionary(grouping: uses, by: \.node)
         var problems: [Problem: [ServiceUse]] = [:]
         var wellCount: Int = 0
+        let hasDNS: Bool = uses.contains { $0.purpose == .dns && $0.hasArrived }
         for (_, own) in byNode.sorted(by: { $0.key < $1.key }) {
-            let found: [(Problem, ServiceUse)] = Self.problems(of: own)
+            let found: [(Problem, ServiceUse)] = Self.problems(of: own, hasDNS: hasDNS)
             for (problem, use) in found { problems[problem, default: []].append(use) }
             if found.isEmpty { wellCount += 1 }
         }
@@ -51,7 +52,8 @@ enum ServiceDiagnosis {
     }
 
     /// kube-proxy's failure explains all others of that Node.
-    private static func problems(of uses: [ServiceUse]) -> [(Problem, ServiceUse)] {
+    /// - Parameter hasDNS: some Node gets an answer from it.
+    private static func problems(of uses: [ServiceUse], hasDNS: Bool) -> [(Problem, ServiceUse)] {
         if uses.allSatisfy({ $0.outcome.result == .untried }) {
             let reason: String = uses[0].outcome.reason ?? ""
             return [(Problem(status: .skipped, message: "its Services were not tried: \(reason)"), uses[0])]
@@ -68,7 +70,7 @@ enum ServiceDiagnosis {
                 + (first.outcome.reason ?? "")
             // A NetworkPolicy may close a Service to other Nodes.
             let status: Finding.Status = purpose == .dns || purpose == .apiserver ? .fault : .warning
-            return (Problem(status: status, message: message, remedy: Self.remedy(for: purpose)), first)
+            return (Problem(status: status, message: message, remedy: Self.remedy(for: purpose, hasDNS: hasDNS)), first)
         }
     }
 
@@ -90,9 +92,10 @@ enum ServiceDiagnosis {
         }
     }
 
-    private static func remedy(for purpose: ServiceUse.Purpose) -> String {
+    private static func remedy(for purpose: ServiceUse.Purpose, hasDNS: Bool) -> String {
         switch purpose {
-        case .dns: "the tunnel works, so \(Self.dnsRemedy); if other Nodes reach it, look at the CNI and the firewall there"
+        case .dns where hasDNS: "the tunnel works and other Nodes reach it, so look at the CNI and the firewall there"
+        case .dns: "the tunnel works, so \(Self.dnsRemedy), and at their logs and their Corefile"
         case .apiserver: "look at the controllers' apiservers, and at the firewalls on the way"
         case .local:
             "unless a NetworkPolicy explains it, look at the CNI there, and at the sysctl net.bridge.bridge-nf-call-iptables"

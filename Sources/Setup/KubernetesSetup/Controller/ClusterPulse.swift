@@ -16,6 +16,8 @@ package struct ClusterPulse: Sendable {
     package var withoutSandbox: [Pod] = []
     /// The names of the leases that nobody renews.
     package var leaderless: [String] = []
+    /// Why no pod can be created, if the apiserver fails to call an admission webhook.
+    package var webhookFailure: String?
 
     /// In milliseconds. A restart or a failover takes less.
     private static let patience: Int64 = 45_000
@@ -39,7 +41,12 @@ package struct ClusterPulse: Sendable {
             [".involvedObject.namespace", ".involvedObject.name", ".message"])
         async let leases: [[String]] = kubectl.rows(
             of: "leases", where: "metadata.namespace=kube-system", [".metadata.name", ".spec.renewTime"])
-        return try await ClusterPulse(agents: agents, pending: pending, events: events, leases: leases, now: .now())
+        async let admission: String? = kubectl.failure(
+            of: ["run", "gotunnel-doctor", "--namespace=default", "--image=none.invalid/none", "--dry-run=server"])
+        var pulse = try await ClusterPulse(agents: agents, pending: pending, events: events, leases: leases, now: .now())
+        // A policy that refuses this pod is meant to.
+        pulse.webhookFailure = await admission.flatMap { $0.contains("failed calling webhook") ? $0 : nil }
+        return pulse
     }
 
     private static let podFields: [String] = [".metadata.namespace", ".metadata.name", ".spec.nodeName"]

@@ -99,7 +99,12 @@ struct Kubectl: Sendable {
 
     /// Nil if the request succeeds.
     func failure(toGet path: String) async -> String? {
-        guard let result = try? await Subprocess.run(self.prefix + ["get", "--raw=\(path)", "--request-timeout=10s"]) else {
+        await self.failure(of: ["get", "--raw=\(path)", "--request-timeout=10s"])
+    }
+
+    /// Nil if the command succeeds.
+    func failure(of arguments: [String]) async -> String? {
+        guard let result = try? await Subprocess.run(self.prefix + arguments) else {
             return "kubectl did not finish"
         }
         return result.succeeded ? nil : Self.reason(in: result)
