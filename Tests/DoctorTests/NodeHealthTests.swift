@@ -21,6 +21,15 @@ import Testing
         #expect(NodeHealthDiagnosis.workloads([self.health]).map(\.status) == (status == .ok ? [.ok] : []))
     }
 
+    @Test mutating func aPodThatHasGoneMeanwhileIsNoFinding() throws {
+        let (gone, silent) = (try #require(HostPort("10.244.1.2:80")), try #require(HostPort("10.244.1.3:80")))
+        self.health.pods = [gone, silent].map { .init(target: $0, failure: "no answer in time") }
+        self.health = self.health.keepingPods(in: PresentEndpoints(services: [], addresses: [try #require(silent.address)]))
+        #expect(self.rows.map(\.status) == [.warning])
+        self.health = self.health.keepingPods(in: PresentEndpoints(services: [], addresses: []))
+        #expect(self.rows.map(\.status) == [.ok])
+    }
+
     @Test mutating func aWorkerOfK3sThatAnnouncesItsExternalIPIsToldToDropThat() throws {
         let external = try #require(IPAddress("198.51.100.11"))
         self.health.node.distribution = .k3s

@@ -44,8 +44,10 @@ package struct Inquiry: Codable, Sendable, Equatable {
     package var milliseconds: Int?
     /// The name of the server that `dial` is about.
     package var server: String?
+    /// For `use`: the domain in which pods look for Services, if it is known.
+    package var domain: String?
 
-    private enum CodingKeys: String, CodingKey { case action, probes, milliseconds, server }
+    private enum CodingKeys: String, CodingKey { case action, probes, milliseconds, server, domain }
 
     package init(_ action: Action, _ probes: [Probe] = [], milliseconds: Int? = nil) {
         self.action = action
@@ -57,7 +59,7 @@ package struct Inquiry: Codable, Sendable, Equatable {
     package var isWithinLimits: Bool {
         self.probes.count <= Self.probeLimit
             && self.probes.allSatisfy { max($0.address.utf8.count, $0.source?.utf8.count ?? 0) <= 45 }
-            && (self.server?.utf8.count ?? 0) <= 253
+            && max(self.server?.utf8.count ?? 0, self.domain?.utf8.count ?? 0) <= 253
     }
 
     /// How long a server waits for the answer.

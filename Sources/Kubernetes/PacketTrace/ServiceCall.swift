@@ -21,10 +21,15 @@ package struct ServiceCall: Sendable {
     }
 
     private let sender: ProbeSender
+    private let domain: String?
 
     private static let dnsAttempts: Int = 3
 
-    package init(by sender: ProbeSender) { self.sender = sender }
+    /// - Parameter domain: the one in which pods look for Services; nil if it is unknown.
+    package init(by sender: ProbeSender, domain: String?) {
+        self.sender = sender
+        self.domain = domain
+    }
 
     /// - Parameter probe: a connection, or a query to the cluster's DNS.
     package func outcome(of probe: Probe) async -> Probe.Outcome {
@@ -86,12 +91,11 @@ package struct ServiceCall: Sendable {
         return destination == service ? .unchanged : .translated(to: destination)
     }
 
-    /// Asks for two names that no other server has: one depends on the cluster's domain, and the other on its reverse zone.
+    /// Asks for the apiserver's name. If the domain is unknown and not the usual one, the reverse zone has a name too.
     private func resolve(at probe: Probe, _ address: IPAddress) async -> Probe.Outcome {
-        let reversed: [String] = address.bytes.reversed().map { "\($0)" } + ["in-addr", "arpa"]
-        let queries: [[UInt8]] = [
-            Self.query(["kubernetes", "default", "svc", "cluster", "local"], type: 1), Self.query(reversed, type: 12),
-        ]
+        let name: String = "kubernetes.default.svc.\(self.domain ?? "cluster.local")"
+        let reversed: String = address.bytes.reversed().map { "\($0)." }.joined() + "in-addr.arpa"
+        let queries: [[UInt8]] = [Self.query(name, type: 1)] + (self.domain == nil ? [Self.query(reversed, type: 12)] : [])
         var sender: ProbeSender = self.sender
         sender.timeout /= Self.dnsAttempts
         var worst = Probe.Outcome(.failed, "no answer in time")
@@ -105,14 +109,14 @@ package struct ServiceCall: Sendable {
             }
             worst =
                 replies.contains { $0.outcome.result == .answered }
-                ? Probe.Outcome(.refused, "it answers, but knows no Service") : replies[0].outcome
+                ? Probe.Outcome(.refused, "it answers, but does not know \(name)") : replies[0].outcome
         }
         return worst
     }
 
     /// RFC 1035, 4.1.
-    private static func query(_ labels: [String], type: UInt8) -> [UInt8] {
+    private static func query(_ name: String, type: UInt8) -> [UInt8] {
         let header: [UInt8] = [0x67, 0x74, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0]
-        return header + labels.flatMap { [UInt8($0.utf8.count)] + $0.utf8 } + [0, 0, type, 0, 1]
+        return header + name.split(separator: ".").flatMap { [UInt8(clamping: $0.utf8.count)] + $0.utf8 } + [0, 0, type, 0, 1]
     }
 }

@@ -63,8 +63,9 @@ package struct Examination: Sendable {
         let cluster: ClusterFacts = await probe.facts(egress, isRunning: true)
         guard let name = cluster.nodes.first(where: probe.isWanted)?.name else { return TracedFindings([]) }
         let needs = FirewallNeeds(settings)
-        let findings: [Finding] = await examination.node(daemon, settings.kubernetes?.intercept, needs, settings.stateDirectory)
-            .findings(aboutNodeIn: cluster, named: name)
+        var node: NodeExamination = examination.node(daemon, settings.kubernetes?.intercept, needs, settings.stateDirectory)
+        node.rereadEndpoints = { [probe] in await probe.endpoints() }
+        let findings: [Finding] = await node.findings(aboutNodeIn: cluster, named: name)
         return await Tracer(name: settings.name, fleet: fleet, needs: needs, timeout: timeout).explain(findings, limit: 1)
     }
 
@@ -175,9 +176,8 @@ package struct Examination: Sendable {
             daemon, settings.kubernetes?.intercept, FirewallNeeds(settings), settings.stateDirectory)
         node.fleet = fleet
         node.egress = egress
-        node.rereadServices = {
-            await ClusterProbe(settings: settings, environment: self.environment, timeout: self.timeout).services()
-        }
+        let probe = ClusterProbe(settings: settings, environment: self.environment, timeout: self.timeout)
+        node.rereadEndpoints = { await probe.endpoints() }
         do {
             let bind = "\(settings.exposures.bind)"
             node.mappedPorts = try await NeighbourProbe.mappedPorts(of: daemon, bind: bind, timeout: self.timeout)

@@ -62,22 +62,29 @@ struct HazardExamination: Sendable {
             return [Finding(.kubelet, .skipped, "the way through the apiserver needs an administrator's kubeconfig")]
         }
         let deadline: ContinuousClock.Instant = .now + self.timeout * 12
-        let tried: [(name: String, failure: String?)] = await names.concurrentMap(width: 4) { name -> (String, String?)? in
-            .now < deadline ? (name, await access.failure(toReach: name)) : nil
+        let tried: [(name: String, failure: Finding?)] = await names.concurrentMap(width: 4) { name -> (String, Finding?)? in
+            .now < deadline ? (name, await Self.failure(ofKubelet: name, access)) : nil
         }.compactMap(\.self)
-        let failures: [Finding] = tried.compactMap { name, failure in
-            failure.map {
-                Finding(
-                    .kubelet, .fault, about: name, "answers this machine, but not the apiserver: \($0)",
-                    remedy: "look at the apiserver's proxy, its egress selector and its --kubelet-* flags")
-            }
-        }
+        let failures: [Finding] = tried.compactMap(\.failure)
         let passed = Finding(
             .kubelet, .ok, "the apiserver reaches the kubelet of \(PrintableText.list(tried.map(\.name), limit: 5))")
         let rest = Finding(
             .kubelet, .skipped, "time ran out before the apiserver called \(counted(names.count - tried.count, "kubelet"))",
             remedy: "raise --timeout")
         return failures.limited().orIfEmpty(passed) + (tried.count < names.count ? [rest] : [])
+    }
+
+    private static func failure(ofKubelet name: String, _ access: KubeletAccess) async -> Finding? {
+        if let failure = await access.failure(toReach: name) {
+            return Finding(
+                .kubelet, .fault, about: name, "answers this machine, but not the apiserver: \(failure)",
+                remedy: "look at the apiserver's proxy, its egress selector and its --kubelet-* flags")
+        }
+        return await access.runtimeFailure(of: name).map {
+            Finding(
+                .kubelet, .fault, about: name, "answers, but cannot list its containers: \($0)",
+                remedy: "the tunnel works, so look at the container runtime there, such as containerd")
+        }
     }
 
     func workerFindings(_ daemon: DaemonFacts) async -> [Finding] {

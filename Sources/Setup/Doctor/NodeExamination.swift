@@ -24,7 +24,7 @@ struct NodeExamination: Sendable {
     /// On a controller, if it may ask other machines.
     var fleet: Fleet?
     /// On a controller.
-    var rereadServices: @Sendable () async -> [SampleService]? = { nil }
+    var rereadEndpoints: PresentEndpoints.Reader = { nil }
     /// On a worker that a server answers.
     var callBack: CallBackProbe?
 
@@ -52,8 +52,8 @@ struct NodeExamination: Sendable {
             .facts()
             let isUp: Bool = facts.address != nil
             if let cluster, isUp {
-                nodes = await NodeHealthProbe(cluster: cluster, network: facts, scope: self.scope, timeout: self.timeout)
-                    .facts()
+                nodes = await self.health(
+                    by: NodeHealthProbe(cluster: cluster, network: facts, scope: self.scope, timeout: self.timeout))
                 findings = NodeHealthDiagnosis.rows(nodes, total: cluster.nodes.count)
                 // The row of its Node says the same.
                 let unreached: [NodeAddressStatus] = nodes.compactMap(\.route).filter { !$0.isOfOnlineWorker }
@@ -100,8 +100,14 @@ struct NodeExamination: Sendable {
         guard facts.address != nil else { return [] }
         var probe = NodeHealthProbe(cluster: cluster, network: facts, scope: self.scope, timeout: self.timeout)
         probe.only = name
-        let nodes: [NodeHealth] = await probe.facts()
+        let nodes: [NodeHealth] = await self.health(by: probe)
         return NodeHealthDiagnosis.rows(nodes, total: nodes.count)
+    }
+
+    private func health(by probe: NodeHealthProbe) async -> [NodeHealth] {
+        let nodes: [NodeHealth] = await probe.facts()
+        guard nodes.contains(where: \.hasFailedPod), let present = await self.rereadEndpoints() else { return nodes }
+        return nodes.map { $0.keepingPods(in: present) }
     }
 
     private func trafficFindings(
@@ -112,8 +118,8 @@ struct NodeExamination: Sendable {
         async let proxy: KubeProxyFacts = KubeProxyProbe(timeout: self.timeout).facts(listing)
         guard let cluster, let fleet else { return await reach + proxy.findings }
         let dns: [Finding] = ServiceDiagnosis.dns(in: cluster, as: self.scope.isComplete ? .fault : .warning)
-        let probe = ServiceProbe(fleet: fleet, timeout: self.timeout)
-        let uses: [ServiceUse] = await probe.uses(by: nodes, of: cluster.services, rereading: self.rereadServices)
+        let probe = ServiceProbe(fleet: fleet, domain: ServiceProbe.domain(of: nodes.first?.sourcePod), timeout: self.timeout)
+        let uses: [ServiceUse] = await probe.uses(by: nodes, of: cluster.services, rereading: self.rereadEndpoints)
         return await dns + ServiceDiagnosis.findings(uses) + reach + proxy.findings
     }
 
@@ -137,7 +143,11 @@ struct NodeExamination: Sendable {
             facts.internalIP.flatMap { HostPort(host: .address($0), port: health.node.kubeletPort) }
         }
         let ports: [HostPort] = cluster.apiservers.filter { $0.address == facts.internalIP } + [kubelet].compactMap(\.self)
-        return ReachDiagnosis.findings(await own + probe.fromWorkers(probe.plan(for: nodes, own: ports), of: fleet))
+        var reaches: [Reach] = await probe.fromWorkers(probe.plan(for: nodes, own: ports), of: fleet)
+        if reaches.contains(where: { $0.isForPod && $0.outcome.result == .failed }), let present = await self.rereadEndpoints() {
+            reaches.removeAll { $0.isForPod && !present.has($0.target) }
+        }
+        return ReachDiagnosis.findings(await own + reaches)
     }
 
     private var usedNeeds: FirewallNeeds {

@@ -17,4 +17,11 @@ package struct KubeletAccess: Sendable {
     package func failure(toReach node: String) async -> String? {
         await self.kubectl.failure(toGet: "/api/v1/nodes/\(node)/proxy/healthz")
     }
+
+    /// Nil unless the kubelet cannot list its containers. It stays healthy for minutes beside a runtime that hangs.
+    package func runtimeFailure(of node: String) async -> String? {
+        let failure: String? = await self.kubectl.failure(toGet: "/api/v1/nodes/\(node)/proxy/runningpods/")
+        // A kubelet may also have its debugging handlers turned off.
+        return failure.flatMap { text in ["Timeout", "deadline", "rpc error"].contains(where: text.contains) ? text : nil }
+    }
 }

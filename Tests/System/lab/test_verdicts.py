@@ -98,3 +98,20 @@ def test_a_dead_admission_webhook():
     with _fault(lambda: kubectl("delete", "validatingwebhookconfiguration", "dead")) as said:
         kubectl("create", "-f", "-", stdin=configuration)
         said("no pod can be created", "dead.example.org")
+
+
+def test_a_runtime_that_hangs_while_its_node_stays_ready():
+    with _fault(lambda: _shell("w2", "pkill -CONT -x containerd")) as said:
+        _shell("w2", "pkill -STOP -x containerd")
+        said("w2", "cannot list its containers", "container runtime")
+
+
+def test_a_dns_that_serves_another_domain_than_the_pods_search():
+    def serve(corefile):
+        kubectl("-n", "kube-system", "patch", "configmap", "coredns", "-p", json.dumps({"data": {"Corefile": corefile}}))
+        kubectl("-n", "kube-system", "delete", "pods", "-l", "k8s-app=kube-dns")
+
+    usual = kubectl("-n", "kube-system", "get", "configmap", "coredns", "-o", "jsonpath={.data.Corefile}")
+    with _fault(lambda: serve(usual)) as said:
+        serve(usual.replace("cluster.local", "cluster.lan"))
+        said("does not know kubernetes.default.svc.cluster.local", "Corefile")

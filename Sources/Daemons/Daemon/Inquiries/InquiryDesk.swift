@@ -85,7 +85,9 @@ package actor InquiryDesk {
         let sender = ProbeSender(timeout: .milliseconds(min(max(inquiry.milliseconds ?? 0, 100), Self.longestWait)))
         let attempts: [Task<Probe.Outcome, Never>] = inquiry.probes.prefix(Inquiry.probeLimit).map { probe in
             Task {
-                guard inquiry.action == .send else { return await ServiceCall(by: sender).outcome(of: probe) }
+                guard inquiry.action == .send else {
+                    return await ServiceCall(by: sender, domain: inquiry.domain).outcome(of: probe)
+                }
                 // A server must not be able to scan the network that this machine is in.
                 guard ProbeSender.staysInCluster(probe) else {
                     return Probe.Outcome(.untried, "its route does not lead into the tunnel")

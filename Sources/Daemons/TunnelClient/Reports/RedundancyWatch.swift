@@ -31,13 +31,15 @@ struct RedundancyWatch {
     /// So many spells of dependence within `memory` are flapping, if together they outlast the grace period.
     private static let fewestSpells: Int = 4
     private static let memory: Duration = .seconds(180)
+    /// Once the second link has lasted so long, the flapping is over.
+    private static let recovery: Duration = .seconds(90)
 
     private var dependentSince: Instant?
     /// Those that have ended, and that were too short to be reported.
     private var spells: [ClosedRange<Instant>] = []
 
-    private var isFlapping: Bool {
-        self.spells.count >= Self.fewestSpells
+    private func isFlapping(at now: Instant) -> Bool {
+        self.spells.count >= Self.fewestSpells && self.spells.contains { now - $0.upperBound < Self.recovery }
             && self.spells.reduce(.zero) { $0 + ($1.upperBound - $1.lowerBound) } >= Self.gracePeriod
     }
 
@@ -52,11 +54,11 @@ struct RedundancyWatch {
             .dependent, controllers: direct,
             reason: "depends on one controller again and again, because its second link does not last; look at its line, and at "
                 + "the other controllers' logs")
-        if direct.count > 1, self.isFlapping { return flapping }
+        if direct.count > 1, self.isFlapping(at: now) { return flapping }
         if direct.count > 1 { return RedundancyStatus(.redundant, controllers: direct) }
         guard links.announced.count > 1, links.wanted > 1 else { return RedundancyStatus(.unchecked, controllers: direct) }
         self.dependentSince = since
-        if self.isFlapping, now - since < Self.gracePeriod { return flapping }
+        if self.isFlapping(at: now), now - since < Self.gracePeriod { return flapping }
         var status = RedundancyStatus(
             now - since < Self.gracePeriod ? .pending : .dependent, controllers: direct, reason: Self.reason(links))
         status.sharedAddress = (links.sharedAddress ?? links.unannounced) == nil ? nil : true

@@ -10,7 +10,7 @@ enum ReachDiagnosis {
         let kinds: [(Finding.Check, [Reach], String)] = [
             (.nodes, tried.filter { $0.purpose == .controller }, "from workers to this controller"),
             (.nodes, tried.filter { $0.purpose == .lanHost }, "to hosts of lan_hosts"),
-            (.workloads, tried.filter { if case .pod = $0.purpose { true } else { false } }, "from a worker to another's pod"),
+            (.workloads, tried.filter(\.isForPod), "from a worker to another's pod"),
         ]
         return kinds.flatMap { check, reaches, name -> [Finding] in
             let passed: Int = reaches.count { $0.outcome.result == .answered }

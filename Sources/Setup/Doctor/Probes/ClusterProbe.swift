@@ -33,13 +33,13 @@ struct ClusterProbe {
     }
 
     /// Nil if the cluster cannot be read.
-    func services() async -> [SampleService]? {
+    func endpoints() async -> PresentEndpoints? {
         // The check `kubernetes` reports that.
         let watcher: KubernetesWatcher? = self.settings.kubernetes.flatMap { kubernetes in
             try? KubernetesWatcher(kubeconfig: kubernetes.kubeconfig, files: self.environment.files)
         }
         guard case .nodes = await self.access(watcher) else { return nil }
-        return watcher?.withView { $0.sampleServices }
+        return watcher?.withView { PresentEndpoints($0) }
     }
 
     /// Runs the server's own watcher until it has loaded everything, which also tests the permissions.

@@ -13,6 +13,8 @@ struct PodNamespace: Sendable, Equatable {
     let apiserver: HostPort
     /// Nil if the pod does not use the cluster's DNS.
     let dns: HostPort?
+    /// The one in which it looks for Services.
+    let domain: String?
 
     struct Failure: Error {
         var reason: String
@@ -48,6 +50,7 @@ struct PodNamespace: Sendable, Equatable {
         let server = text.contains(".svc.") ? text.firstMatch(of: /nameserver +(\S+)/).flatMap { IPAddress(String($0.1)) } : nil
         self.path = "\(process)/ns/net"
         self.apiserver = apiserver
+        self.domain = text.firstMatch(of: /\ssvc\.([a-z0-9.-]{1,200})\s/).map { String($0.1) }
         self.dns = server.flatMap { HostPort(host: .address($0), port: 53) }
     }
 

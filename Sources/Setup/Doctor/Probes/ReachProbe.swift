@@ -20,6 +20,8 @@ struct Reach: Sendable, Equatable {
     /// The machine at the target, by its name or address.
     var receiver: String?
     var outcome = Probe.Outcome(.untried)
+
+    var isForPod: Bool { if case .pod = self.purpose { true } else { false } }
 }
 
 /// Tries the paths that do not begin at this controller, by asking the workers, and the LAN hosts from both ends.

@@ -7,6 +7,8 @@ import Support
 /// Has each Node use the Services that its pods need. The machine itself calls, because a NetworkPolicy may hold any pod back.
 struct ServiceProbe: Sendable {
     let fleet: Fleet
+    /// The one in which pods look for Services; nil if it is unknown.
+    let domain: String?
     let timeout: Duration
 
     /// A NetworkPolicy may close one.
@@ -14,9 +16,18 @@ struct ServiceProbe: Sendable {
     /// By then every kube-proxy has a new Service's rules.
     private static let settlingMilliseconds: Int64 = 30_000
 
+    /// From a pod on this Node, or else from the file of kubeadm's kubelet.
+    static func domain(of pod: PodNamespace?) -> String? {
+        pod?.domain
+            ?? MachineProbe.text(of: "/var/lib/kubelet/config.yaml")?.firstMatch(of: /(?m)^clusterDomain: ([a-z0-9.-]{1,200})$/)
+            .map {
+                String($0.1)
+            }
+    }
+
     /// A failure counts only if it repeats, and its Service is still the same: in a busy cluster, pods come and go meanwhile.
     func uses(
-        by nodes: [NodeHealth], of services: [SampleService], rereading: () async -> [SampleService]?
+        by nodes: [NodeHealth], of services: [SampleService], rereading: PresentEndpoints.Reader
     ) async -> [ServiceUse] {
         let first: [ServiceUse] = await self.run(Self.plan(for: nodes, among: services, now: .now()))
         guard ServiceDiagnosis.findings(first).contains(where: { $0.status == .fault || $0.status == .warning }) else {
@@ -24,7 +35,7 @@ struct ServiceProbe: Sendable {
         }
         func hasFailed(_ use: ServiceUse) -> Bool { !use.hasArrived && use.outcome.result != .untried }
         let second: [ServiceUse] = await self.run(Array(Dictionary(grouping: first.filter(hasFailed), by: \.node).values))
-        let present: [String: SampleService] = Dictionary((await rereading() ?? services).map { ($0.name, $0) }) { $1 }
+        let present: [String: SampleService] = Dictionary((await rereading()?.services ?? services).map { ($0.name, $0) }) { $1 }
         return first.filter { !hasFailed($0) } + second.filter { present[$0.service.name] == $0.service }
     }
 
@@ -71,11 +82,12 @@ struct ServiceProbe: Sendable {
             let probes: [Probe] = uses.compactMap(\.probe)
             var outcomes: [Probe.Outcome] = probes.map { _ in Probe.Outcome(.untried, "time ran out") }
             if let sender = uses.first?.sender {
-                if .now < deadline { outcomes = await self.fleet.send(probes, as: .use, from: sender, waiting: self.timeout) }
+                var inquiry = Inquiry(.use, probes, milliseconds: Int(self.timeout.wholeMilliseconds))
+                inquiry.domain = self.domain
+                if .now < deadline { outcomes = await self.fleet.outcomes(of: inquiry, on: sender) }
             } else {
-                outcomes = await probes.concurrentMap {
-                    await ServiceCall(by: ProbeSender(timeout: self.timeout)).outcome(of: $0)
-                }
+                let call = ServiceCall(by: ProbeSender(timeout: self.timeout), domain: self.domain)
+                outcomes = await probes.concurrentMap { await call.outcome(of: $0) }
             }
             return zip(uses, outcomes).map { use, outcome in
                 var use: ServiceUse = use

@@ -79,10 +79,13 @@ struct Fleet: Sendable {
     }
 
     /// Returns one outcome for each probe.
-    func send(
-        _ probes: [Probe], as action: Inquiry.Action = .send, from machine: String, waiting wait: Duration
-    ) async -> [Probe.Outcome] {
-        let answer: InquiryAnswer = await self.ask(machine, Inquiry(action, probes, milliseconds: Int(wait.wholeMilliseconds)))
+    func send(_ probes: [Probe], from machine: String, waiting wait: Duration) async -> [Probe.Outcome] {
+        await self.outcomes(of: Inquiry(.send, probes, milliseconds: Int(wait.wholeMilliseconds)), on: machine)
+    }
+
+    func outcomes(of inquiry: Inquiry, on machine: String) async -> [Probe.Outcome] {
+        let probes: [Probe] = inquiry.probes
+        let answer: InquiryAnswer = await self.ask(machine, inquiry)
         guard let outcomes = answer.outcomes, outcomes.count == probes.count else {
             return probes.map { _ in Probe.Outcome(.untried, answer.refusal) }
         }
