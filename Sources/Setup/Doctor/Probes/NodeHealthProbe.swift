@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Kubernetes
+import Netlink
 import Synchronization
 import TunnelWire
 
@@ -78,7 +79,8 @@ struct NodeHealthProbe: Sendable {
         health.ipv6.pods = attempts.filter { $0.target.address?.isIPv6 ?? false }
         let own: [String] = [known.node.internalIPv6, address.node?.uniqueLocal.ip].compactMap { $0?.description }
         health.ipv6.route = own.lazy.compactMap { routes[$0] }.first
-        if let pod = health.reachedPod?.address { health.podEcho = await probe.echo(pod) }
+        // The way to a pod on this Node has no overlay, so its MTU may be larger than the pod's.
+        if !MachineNetworks.isOwn(address), let pod = health.reachedPod?.address { health.podEcho = await probe.echo(pod) }
         health.echo = await echo
         health.ipv6.echo = await ipv6Echo.first ?? .untried
         return health
