@@ -53,7 +53,7 @@ def _goals() -> tuple[Goal, ...]:
         Goal("ms p99 to connect beside bulk, behind Squid", "proxied_p99", 3000, 3000, of_ratio=False),
         Goal("bulk down, long path, to plain TCP", "long_mbit", 0.9, 0.7, at_least=True),
         Goal("packets, clean path, to wireguard-go", "packets1_mbit", 2, 1.5, at_least=True),
-        Goal("VXLAN, clean path, to wireguard-go", "overlay_controller_mbit", 2, 2, at_least=True),
+        Goal("pods, clean path, to wireguard-go without an overlay", "overlay_controller_mbit", 2.5, 2, at_least=True),
         Goal("IPv6 in VXLAN, to IPv4", "dualstack_mbit", 0.9, 0.9, at_least=True),
         # Without loss both tunnels fill the line, and their headers decide.
         *(Goal(f"pods' downloads, {loss} % loss, to wireguard-go", f"podloss{loss}_mbit", 1, 0.95, at_least=True)

@@ -1,4 +1,4 @@
-"""What pods get: traffic inside VXLAN, over the node network and over other tunnels."""
+"""What pods get: inside VXLAN over the node network and OpenVPN, and routed through wireguard-go, as k3s does with Tailscale."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from tunnelkit.admin import output_of
+from tunnelkit.hosts import run
 from tunnelkit.processes import wait_until
 
 from . import cable
@@ -21,13 +22,14 @@ STARTERS: dict[str, Callable[[Site, cable.Network], Tunnel]] = {
     "gro": partial(start_gotunnel, offload="gro"), "udp_gso": partial(start_gotunnel, offload="off"),
     "padded": partial(start_gotunnel, offload="padded"), OURS: start_gotunnel}
 """`padded` writes as gotunnel must on distributions' kernels from 6.17, also where this kernel would take less."""
-PODS: tuple[str, ...] = ("10.244.0.1", "10.244.0.2", "10.244.0.3")
-"""Of overlay 0: on the controller, on the worker that sends, and on another worker."""
+PODS: tuple[str, ...] = ("10.244.0.2", "10.244.1.2", "10.244.2.2")
+"""On the controller, on the worker that sends, and on another worker."""
 
 
 @dataclass(frozen=True)
 class Side:
     load: Load
+    """In the pod that sends."""
     tunnel: Tunnel
 
 
@@ -49,32 +51,63 @@ def wait_for_pod(site: Site, name: str, source: Host, pod: str) -> None:
     wait_until(f"{name} leads to {pod}", partial(succeeds, [*source, "ping", "-c1", "-W1", pod]), site.children)
 
 
+def _add_flannel(network: cable.Network, tunnel: Tunnel) -> list[str]:
+    """Returns each host's device that leads to the others' pods."""
+    for number, name in enumerate(network.names):
+        network.ip(name, f"link add flannel.1 address 02:00:00:00:01:0{number} up type vxlan id 1 local {tunnel.addresses[number]} "
+                         f"dev {tunnel.devices[number]} dstport 8472 nolearning", f"address add 10.244.{number}.0/32 dev flannel.1")
+        for other, address in enumerate(tunnel.addresses):
+            if other != number:
+                network.ip(name, f"neighbour add 10.244.{other}.0 lladdr 02:00:00:00:01:0{other} dev flannel.1",
+                           f"route add 10.244.{other}.0/24 via 10.244.{other}.0 dev flannel.1 onlink")
+                run(name, f"bridge fdb add 02:00:00:00:01:0{other} dev flannel.1 dst {address} self permanent")
+    return ["flannel.1"] * len(network.names)
+
+
+def _route_pods(network: cable.Network, tunnel: Tunnel) -> list[str]:
+    """The same without an overlay."""
+    for name, device in zip(network.names, tunnel.devices, strict=True):
+        network.ip(name, f"route add 10.244.0.0/16 dev {device}")
+    return tunnel.devices
+
+
+def _add_pod(site: Site, network: cable.Network, number: int, device: str) -> Host:
+    """Behind a bridge, with the MTU of the device by which its packets leave."""
+    node, pod = network.names[number], f"pod-{network.names[number]}"
+    mtu = json.loads(output_of([*network.hosts[number], "ip", "-json", "link", "show", device]))[0]["mtu"]
+    network.pod(pod, PODS[number], node)
+    run(node, "sysctl -w net.ipv4.ip_forward=1")
+    network.ip(pod, f"link set eth0 mtu {mtu}", f"route replace default via 10.244.{number}.1 congctl {site.congestion_control}")
+    return tuple(network.launcher(pod))
+
+
 def _start_side(outer: Site, name: str) -> Side:
     site = outer.afterwards.enter_context(outer.part())
     network = cable.lay_lan(site, len(PODS))
-    hosts, tunnel = network.hosts, STARTERS[name](site, network)
-    pods = add_vxlan(site, hosts, tunnel)
-    for host in hosts:
-        start_raw_backend(site.afterwards.enter_context(site.part()), f"0.0.0.0:{BACKEND_PORT}", host)
-    site.children.start("iperf3", [*hosts[0], "iperf3", "--server"])
+    tunnel = STARTERS[name](site, network)
+    devices = _route_pods(network, tunnel) if name == WIREGUARD else _add_flannel(network, tunnel)
+    pods = [_add_pod(site, network, number, device) for number, device in enumerate(devices)]
     for pod in pods:
-        wait_for_pod(site, name, hosts[1], pod)
+        start_raw_backend(site.afterwards.enter_context(site.part()), f"0.0.0.0:{BACKEND_PORT}", pod)
+    site.children.start("iperf3", [*pods[0], "iperf3", "--server"])
+    for address in PODS:
+        wait_for_pod(site, name, pods[1], address)
     if tunnel.offload:
         # The kernel decides, so a column's name does not tell.
         print(f"note: in the column '{name}', the offload is {tunnel.offload}")
-    return Side(Load(site.load.program, hosts[1]), tunnel)
+    return Side(Load(site.load.program, pods[1]), tunnel)
 
 
-def _upload(key: str, label: str, pod: str | None) -> Measure:
-    def run(side: Side, seconds: float) -> dict[str, float]:
+def _upload(key: str, label: str, pod: str, connections: int = 1) -> Measure:
+    def measure(side: Side, seconds: float) -> dict[str, float]:
         before = side.tunnel.cpu_seconds()
-        result = side.load.run("pump", f"{pod or side.tunnel.addresses[0]}:{BACKEND_PORT}", "up", 1, seconds)
+        result = side.load.run("pump", f"{pod}:{BACKEND_PORT}", "up", connections, seconds)
         spent = side.tunnel.cpu_seconds() - before
         return {f"overlay_{key}_mbit": gbit_of(result) * 1e3, f"overlay_{key}_cpu": spent / (result["bytes"] / GB)}
 
     return Measure(f"overlay-{key}", f"an upload {label}, beside wireguard-go and OpenVPN", (
         Figure(f"overlay_{key}_mbit", label, "Mbit/s", more_is_better=True),
-        Figure(f"overlay_{key}_cpu", "  CPU of the tunnel", "s/GB", digits=1)), run, obstacle)
+        Figure(f"overlay_{key}_cpu", "  CPU of the tunnel", "s/GB", digits=1)), measure, obstacle)
 
 
 def _round_trip(side: Side, seconds: float) -> dict[str, float]:
@@ -88,11 +121,11 @@ def _small_packets(side: Side, seconds: float) -> dict[str, float]:
 
 
 STAGE: Stage = Stage("pods, veth", tuple(STARTERS), (OURS, WIREGUARD), (
-    _upload("bare", "without an overlay", None),
-    _upload("controller", "in VXLAN to a controller", PODS[0]),
-    _upload("worker", "in VXLAN to a worker", PODS[2]),
-    Measure("overlay-pingpong", "one-byte round trips in VXLAN", (Figure("overlay_p50", "round trip, p50", "µs"),),
+    _upload("controller", "to a controller's pod", PODS[0]),
+    _upload("eight", "by eight connections", PODS[0], 8),
+    _upload("worker", "to another worker's pod", PODS[2]),
+    Measure("overlay-pingpong", "one-byte round trips between pods", (Figure("overlay_p50", "round trip, p50", "µs"),),
             _round_trip, obstacle),
-    Measure("overlay-small", "a flood of 64-byte datagrams in VXLAN",
+    Measure("overlay-small", "a flood of 64-byte datagrams between pods",
             (Figure("overlay_packets", "small packets delivered", "1/s", more_is_better=True),), _small_packets, obstacle),
 ), lambda site: {name: _start_side(site, name) for name in STARTERS})

@@ -74,7 +74,8 @@ def start_wireguard(site: Site, network: cable.Network) -> Tunnel:
     tunnel = Tunnel(site, [f"10.78.0.{number + 1}" for number in numbers], [f"wg-{name}" for name in network.names])
     keys = [output_of(["wg", "genkey"]) for _ in hosts]
     public = [subprocess.check_output(["wg", "pubkey"], input=key, text=True).strip() for key in keys]
-    workers = " ".join(f"peer {public[number]} allowed-ips {tunnel.addresses[number]}/32" for number in numbers[1:])
+    workers = " ".join(
+        f"peer {public[number]} allowed-ips {tunnel.addresses[number]}/32,10.244.{number}.0/24" for number in numbers[1:])
     controller = f"peer {public[0]} endpoint {cable.FAR}:51820 allowed-ips 0.0.0.0/0 persistent-keepalive 25"
     for host, device, key, address in zip(hosts, tunnel.devices, keys, tunnel.addresses, strict=True):
         tunnel.start(device, [*host, WIREGUARD_GO, "--foreground", device])
