@@ -65,6 +65,12 @@ import Testing
         #expect(problem.status == status && problem.remedy?.contains(layer) == true)
     }
 
+    @Test(arguments: [(true, Finding.Status.warning), (false, .skipped)])
+    func aMissingDNSIsMissedOnlyWherePodsUseIt(isInUse: Bool, status: Finding.Status) {
+        let cluster = ClusterFacts(access: .nodes([Self.node("c1", 1, pod: nil).node]), services: [Self.web])
+        #expect(ServiceDiagnosis.dns(in: cluster, isInUse: isInUse, as: .fault).map(\.status) == [status])
+    }
+
     @Test func oneClosedServiceOfTwoIsNoFinding() {
         let found = self.findings { $0.node == "w2" && $0.service == Self.web ? Probe.Outcome(.failed) : nil }
         #expect(found.map(\.status) == [.ok])

@@ -117,8 +117,10 @@ struct NodeExamination: Sendable {
         async let reach: [Finding] = self.reachFindings(facts, nodes: nodes, cluster: cluster)
         async let proxy: KubeProxyFacts = KubeProxyProbe(timeout: self.timeout).facts(listing)
         guard let cluster, let fleet else { return await reach + proxy.findings }
-        let dns: [Finding] = ServiceDiagnosis.dns(in: cluster, as: self.scope.isComplete ? .fault : .warning)
-        let probe = ServiceProbe(fleet: fleet, domain: ServiceProbe.domain(of: nodes.first?.sourcePod), timeout: self.timeout)
+        let domain: String? = ServiceProbe.domain(of: nodes.first?.sourcePod)
+        let dns: [Finding] = ServiceDiagnosis.dns(
+            in: cluster, isInUse: domain != nil, as: self.scope.isComplete ? .fault : .warning)
+        let probe = ServiceProbe(fleet: fleet, domain: domain, timeout: self.timeout)
         let uses: [ServiceUse] = await probe.uses(by: nodes, of: cluster.services, rereading: self.rereadEndpoints)
         return await dns + ServiceDiagnosis.findings(uses) + reach + proxy.findings
     }

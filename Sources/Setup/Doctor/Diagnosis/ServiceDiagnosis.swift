@@ -15,13 +15,14 @@ enum ServiceDiagnosis {
     private static let dnsRemedy = "look at the pods of cluster DNS: kubectl -n kube-system get pods -l k8s-app=kube-dns -o wide"
 
     /// What the Services themselves show. Before a Node is Ready, no DNS is expected.
-    static func dns(in cluster: ClusterFacts, as status: Finding.Status) -> [Finding] {
+    /// - Parameter isInUse: a pod or the kubelet here is set up for it. A cluster may also do without.
+    static func dns(in cluster: ClusterFacts, isInUse: Bool, as status: Finding.Status) -> [Finding] {
         guard cluster.nodes.contains(where: \.isReady) else { return [] }
         let services: [SampleService] = cluster.services.filter(\.isDNS)
         guard let first = services.first else {
             return [
                 Finding(
-                    .workloads, .warning, about: "cluster DNS", "no Service in kube-system has port 53",
+                    .workloads, isInUse ? .warning : .skipped, about: "cluster DNS", "no Service in kube-system has port 53",
                     remedy: "unless pods use another name server, install CoreDNS")
             ]
         }
