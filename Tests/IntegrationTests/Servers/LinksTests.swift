@@ -70,11 +70,8 @@ extension Integration {
                 try await eventually("a line that says which server refused") {
                     client.logLines.contains { $0.contains("cannot reach server") && $0.contains(refusing.address) }
                 }
-                // The client keeps redialing, and the status shows no reason while a dial is in progress.
-                let link = try await eventually("the refusing server in the status, between two dials") {
-                    try await group.clientAdmin.status()["links"].items.first {
-                        $0["addr"].text == refusing.address && $0["reason"].text != "dialling"
-                    }
+                let link = try await eventually("the refusing server in the status") {
+                    try await group.clientAdmin.status()["links"].items.first { $0["addr"].text == refusing.address }
                 }
                 #expect(link["state"].text == "down" && link["reason"].text?.contains("authentication failed") == true, "\(link)")
                 // The others keep serving, even when one of them fails.

@@ -158,3 +158,15 @@ def test_a_service_is_not_tied_to_a_worker_that_has_only_asked_for_its_port(pair
         pair.run(worker, "reload")
         wait_for("it is refused", lambda: [row["healthy"] for row in c1.ctl("exposures")] == [False])
         assert "mapped port" not in pair.run(c1, "service", "add", "db", port)
+
+
+def test_a_redial_does_not_hide_why_a_worker_is_refused(pair):
+    worker, server = pair.worker("w1"), pair.children.process("c1")
+    pair.run(pair.controllers[0], "revoke", "w1", "--yes")
+    wait_for("it is refused", lambda: "does not know this token" in (worker.status().get("reason") or ""))
+    server.send_signal(signal.SIGSTOP)
+    try:
+        wait_for("it dials again", lambda: run("ss", "-Htn", "state", "established", "dport", "=", pair.ports["c1"]), 90)
+        assert "does not know this token" in worker.status()["reason"]
+    finally:
+        server.send_signal(signal.SIGCONT)

@@ -63,9 +63,10 @@ extension ServerLinks {
 
     private func state(of connection: ServerConnection) -> LinkState {
         let present = self.presentState(of: connection)
+        // While a dial is under way, the failure of the one before says more. A new session clears it.
         var state = LinkState(
             server: connection.peer?.name, address: connection.currentEndpoint.description, state: present,
-            since: connection.entered(present), reason: connection.downReason ?? self.failures[connection.endpoint]?.reason)
+            since: connection.entered(present), reason: self.failures[connection.endpoint]?.reason ?? connection.downReason)
         guard present != .down, let session = connection.session?.snapshot() else { return state }
         state.roundTrip = session.roundTrip
         if present == .suspect {
