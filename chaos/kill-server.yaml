@@ -2,7 +2,6 @@
 title: The active server is killed every 8 s
 
 topology: {servers: 3, clients: 2}
-streams: {count: 20, via: forward_and_mapped}
 
 faults:
   - {do: kill, who: active, every: 8s, first: 2s, for: 3s}
