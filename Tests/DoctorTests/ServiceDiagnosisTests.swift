@@ -71,6 +71,18 @@ import Testing
         #expect(ServiceDiagnosis.dns(in: cluster, isInUse: isInUse, as: .fault).map(\.status) == [status])
     }
 
+    @Test(
+        arguments: [
+            (.untranslated, ["10.244.0.2:53", "10.244.0.3:53"], .fault), (.failed, [], .fault),
+            (.failed, ["10.244.0.3:53"], .skipped),
+        ] as [(Probe.Outcome.Result, [String], Finding.Status)])
+    func aChangeDuringTheRunHidesOnlyWhatItExplains(result: Probe.Outcome.Result, ready: [String], status: Finding.Status) {
+        var present = Self.dns
+        present.endpoints = Set(ready.map(Self.place))
+        let use = ServiceUse(purpose: .dns, service: Self.dns, node: "w1", outcome: Probe.Outcome(result))
+        #expect(ServiceDiagnosis.findings([use.judged(by: present)]).map(\.status) == [status])
+    }
+
     @Test func oneClosedServiceOfTwoIsNoFinding() {
         let found = self.findings { $0.node == "w2" && $0.service == Self.web ? Probe.Outcome(.failed) : nil }
         #expect(found.map(\.status) == [.ok])

@@ -8,58 +8,43 @@ import Support
 
 /// Uses a Service's ClusterIP, and sees what kube-proxy's rules make of it. It needs `CAP_NET_ADMIN`.
 ///
-/// A server must not be able to scan the network that this machine is in. So the first packet ends at the next router, and nothing
-/// follows if the machine's rules have left its address as it was.
+/// A server must not be able to scan a client's network. So a client calls only an address that cannot lead there: one that is
+/// routed into the tunnel, held for IPVS, or seen to be rewritten by its own rules. Every other address gets the same answer.
 package struct ServiceCall: Sendable {
-    private enum Fate {
-        case translated(to: HostPort)
-        case unchanged
-        /// A pod or a rule on this machine has answered within the call, which erases the conntrack entry.
-        case refusedHere
-        /// A rule has dropped it, as a worker's daemon does with one that still has a ClusterIP.
-        case untracked
-    }
-
     private let sender: ProbeSender
+    private let role: Role
     private let domain: String?
 
     private static let dnsAttempts: Int = 3
+    private static let unknown = Probe.Outcome(.untried, "nothing there shows that the address is a Service's")
 
     /// - Parameter domain: the one in which pods look for Services; nil if it is unknown.
-    package init(by sender: ProbeSender, domain: String?) {
+    package init(by sender: ProbeSender, as role: Role, domain: String?) {
         self.sender = sender
+        self.role = role
         self.domain = domain
     }
 
     /// - Parameter probe: a connection, or a query to the cluster's DNS.
     package func outcome(of probe: Probe) async -> Probe.Outcome {
-        // An IPv4-mapped address would be judged as IPv6, and sent as IPv4.
+        // An IPv4-mapped address would be judged as IPv6, and sent as IPv4. What the kernel cannot be asked about is not sent.
         guard probe.kind == .tcp || probe.kind == .dns, let address = IPAddress(probe.address), !address.isIPv6,
-            Self.mayBeClusterIP(address), let service = HostPort(host: .address(address), port: Int(probe.port))
-        else { return Probe.Outcome(.untried, "its address is in this machine's own network, or has no route") }
-        let endpoint: HostPort?
-        switch Self.fateOfFirstPacket(to: service) {
-        case .translated(let destination): endpoint = destination
-        case .refusedHere: return Probe.Outcome(.refused, "connection refused")
-        case .unchanged where Self.isHeldForIPVS(address): endpoint = nil
-        // Its eBPF translates before conntrack sees anything.
-        case .untracked where Self.hasCilium: endpoint = nil
-        case .unchanged, .untracked: return Probe.Outcome(.untranslated)
-        }
+            address.isRoutable, let service = HostPort(host: .address(address), port: Int(probe.port)),
+            let route = try? Route.lookUp(address, showsEntry: true)
+        else { return Self.unknown }
+        let isForIPVS: Bool = route.isLocal && Self.isHeldForIPVS(address)
+        let isConfined: Bool = isForIPVS || route.interface == if_nametoindex(NodeNetworkSettings.interface)
+        let isBeyondRouter: Bool = !route.isLocal && (route.destination.length <= 1 || !route.gateways.isEmpty)
+        guard isConfined || isBeyondRouter else { return Self.unknown }
+        let endpoint: HostPort? = Self.translation(of: service)
+        guard isConfined || endpoint != nil || self.role == .server else { return Self.unknown }
         var outcome: Probe.Outcome =
             probe.kind == .dns
             ? await self.resolve(at: probe, address) : await self.sender.send(Probe(.tcp, to: service) ?? probe)
+        // IPVS and eBPF translate where conntrack does not show it.
+        if endpoint == nil, outcome.result == .failed, !isForIPVS, !Self.hasCilium { return Probe.Outcome(.untranslated) }
         outcome.endpoint = endpoint?.description
         return outcome
-    }
-
-    private static func mayBeClusterIP(_ address: IPAddress) -> Bool {
-        // What the kernel cannot be asked about is not sent.
-        guard address.isRoutable, let route = try? Route.lookUp(address, showsEntry: true) else { return false }
-        if route.isLocal { return Self.isHeldForIPVS(address) }
-        // A worker routes the Services' range into its device.
-        return route.destination.length <= 1 || !route.gateways.isEmpty
-            || route.interface == if_nametoindex(NodeNetworkSettings.interface)
     }
 
     private static var hasCilium: Bool { if_nametoindex(KnownInterface.ciliumHost) != 0 }
@@ -74,21 +59,18 @@ package struct ServiceCall: Sendable {
             }
     }
 
-    /// Sends one SYN with a hop limit of 1, and asks conntrack at once where it has gone.
-    private static func fateOfFirstPacket(to service: HostPort) -> Fate {
+    /// Sends one SYN that ends at the next router, and asks conntrack where it has gone. Nil unless a rule has rewritten it.
+    private static func translation(of service: HostPort) -> HostPort? {
         let descriptor: CInt = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         defer { close(descriptor) }
-        var size = socklen_t(MemoryLayout<CInt>.size)
         guard let target = try? SocketAddress(ipAddress: "\(service.host)", port: service.port),
-            setsockopt(descriptor, CInt(IPPROTO_IP), IP_TTL, [CInt(1)], size) == 0
-        else { return .unchanged }
-        var code: CInt = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
-        if code == EINPROGRESS { getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) }
-        guard code != ECONNREFUSED else { return .refusedHere }
-        guard let source = ProbeSender.localAddress(of: descriptor),
-            let destination = Conntrack.destination(from: source, to: service)
-        else { return .untracked }
-        return destination == service ? .unchanged : .translated(to: destination)
+            setsockopt(descriptor, CInt(IPPROTO_IP), IP_TTL, [CInt(1)], socklen_t(MemoryLayout<CInt>.size)) == 0
+        else { return nil }
+        _ = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) }
+        let destination: HostPort? = ProbeSender.localAddress(of: descriptor).flatMap {
+            Conntrack.destination(from: $0, to: service)
+        }
+        return destination == service ? nil : destination
     }
 
     /// Asks for the apiserver's name. If the domain is unknown and not the usual one, the reverse zone has a name too.

@@ -87,8 +87,9 @@ def test_a_server_cannot_use_a_workers_lan_as_a_service(world):
     serve("camera", 80)
     shell(world, "w1", "ip -6 route add default dev eth0; nft 'table ip fast { chain out { "
                        "type filter hook output priority -300; tcp dport 80 notrack; }; }'")
-    shell(world, "w1", "ip route add 192.168.1.20/32 via 192.168.1.1")
-    probes = [{"kind": "tcp", "address": f"{prefix}192.168.1.20", "port": 80, "tag": 70000} for prefix in ("", "::ffff:")]
+    shell(world, "w1", "ip route add 192.168.1.20/32 via 192.168.1.1; ip link add cilium_host type bridge")
+    targets = [("192.168.1.20", 80), ("::ffff:192.168.1.20", 80), ("192.168.1.20", 81), (SHOP, 23)]
+    probes = [{"kind": "tcp", "address": address, "port": port, "tag": 70000} for address, port in targets]
     body = json.dumps({"machine": "w1", "inquiry": {"action": "use", "probes": probes, "milliseconds": 1000}})
     answer = commands.run("curl", "-sS", "--unix-socket", world["c1"].admin.path, "--json", body, "http://localhost/v1/inquire")
-    assert [outcome["result"] for outcome in json.loads(answer)["outcomes"]] == ["untranslated", "untried"]
+    assert [outcome["result"] for outcome in json.loads(answer)["outcomes"]] == ["untried"] * len(targets)

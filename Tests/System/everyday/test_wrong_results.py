@@ -157,7 +157,18 @@ def test_a_service_is_not_tied_to_a_worker_that_has_only_asked_for_its_port(pair
         worker.drop_in(f"exposures: [{{name: x, target: '{LOOPBACK}:{port}', remote_port: {port}}}]", "greedy")
         pair.run(worker, "reload")
         wait_for("it is refused", lambda: [row["healthy"] for row in c1.ctl("exposures")] == [False])
-        assert "mapped port" not in pair.run(c1, "service", "add", "db", port)
+        added = pair.attempt(c1, "service", "add", "db", port)
+        assert "mapped port" not in added.stdout and "mapped_by: w1" in added.stderr, added
+
+
+def test_a_service_is_not_tied_to_a_worker_that_has_its_port_at_another_address(pair):
+    c1, worker = pair.controllers[0], pair.worker("w1")
+    with socket.create_server(("127.0.0.2", 0)) as database, socket.create_server((LOOPBACK, 0)) as own:
+        port = database.getsockname()[1]
+        c1.drop_in(f"exposures: {{ports: ['{port - 1}-{port}']}}")
+        pair.run(c1, "reload")
+        pair.run(worker, "expose", own.getsockname()[1], "--port", port)
+        assert "mapped port" not in pair.run(c1, "service", "add", "db", f"127.0.0.2:{port}")
 
 
 def test_a_redial_does_not_hide_why_a_worker_is_refused(pair):

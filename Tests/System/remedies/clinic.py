@@ -60,6 +60,10 @@ class RoutedClinic(Clinic):
         self.topology.adopt(INTERNET, os.getpid())
         run("sysctl", "-w", "net.ipv4.ip_forward=1")
 
+    def doctor(self, machine):
+        """Without what it says of the worker's line in the last minutes, which one test after the other does break."""
+        return [line for line in super().doctor(machine) if not re.match(r"warning workers \w+: line: ", line)]
+
     def host(self, name):
         return self.topology.addresses[name]
 

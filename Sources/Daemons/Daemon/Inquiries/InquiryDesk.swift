@@ -56,7 +56,7 @@ package actor InquiryDesk {
             switch (inquiry.action, inquiry.probes.first) {
             case (.diagnose, _): return await self.diagnose(for: server)
             case (.use, _) where self.needs.nodeNetwork == nil: return InquiryAnswer(refusal: "it is not on the node network")
-            case (.send, _), (.use, _): return await Self.send(inquiry)
+            case (.send, _), (.use, _): return await Self.send(inquiry, as: self.needs.nodeNetwork ?? .client)
             case (.dial, _): return InquiryAnswer(dials: await self.dial(inquiry.server ?? server))
             case (.call, _): return InquiryAnswer(refusal: "only a controller calls other Nodes")
             case (.watch, let probe?) where self.watches[probe.tag] == nil && self.watches.count >= Self.watchLimit:
@@ -81,12 +81,12 @@ package actor InquiryDesk {
         return await task.value
     }
 
-    private static func send(_ inquiry: Inquiry) async -> InquiryAnswer {
+    private static func send(_ inquiry: Inquiry, as role: Role) async -> InquiryAnswer {
         let sender = ProbeSender(timeout: .milliseconds(min(max(inquiry.milliseconds ?? 0, 100), Self.longestWait)))
         let attempts: [Task<Probe.Outcome, Never>] = inquiry.probes.prefix(Inquiry.probeLimit).map { probe in
             Task {
                 guard inquiry.action == .send else {
-                    return await ServiceCall(by: sender, domain: inquiry.domain).outcome(of: probe)
+                    return await ServiceCall(by: sender, as: role, domain: inquiry.domain).outcome(of: probe)
                 }
                 // A server must not be able to scan the network that this machine is in.
                 guard ProbeSender.staysInCluster(probe) else {

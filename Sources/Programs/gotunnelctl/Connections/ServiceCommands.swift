@@ -63,27 +63,32 @@ struct ServiceCommands: AsyncParsableCommand {
         func run() async throws {
             let name = try Endpoint.name(name)
             let target = try Endpoint.target(target)
-            let exposure: ExposureRow? = try await self.exposure(at: target)
+            let claimants: [ExposureRow] = try await self.exposures(atPortOf: target)
+            let exposure: ExposureRow? = claimants.first { $0.listens(at: target) }
             let result = try await ServiceCommands.change(connection.client) {
                 try SettingsEdit.adding(name, target: target, mappedBy: exposure?.client, to: $0)
             }
             let warning: String? = try await target.warningIfDown(for: connection.client.status().process)
             let port = target.hostPort?.port ?? 0
+            let loss: String? = (exposure == nil ? claimants.first : nil).map {
+                "the exposure \($0.name) of \($0.client) cannot have the port \(port) any more; if the service is to lead there, "
+                    + "give it mapped_by: \($0.client) with gotunnelctl settings edit"
+            }
             let command = "gotunnelctl forward \(port < 1_024 ? 8_000 + port : port) \(name)"
             let subject: String = exposure.map { "\(target), the mapped port of \($0.name) on \($0.client)," } ?? "\(target)"
             try ChangeReport(
                 changed: result != nil, text: "\(subject) is offered as \(name). To reach it on a worker, run:\n\n  \(command)",
-                warnings: warning.map { [$0] } ?? [], messages: result?.messages
+                warnings: [warning, loss].compactMap(\.self), messages: result?.messages
             ).print(output)
         }
 
-        /// The one that has the target as its mapped port. One that is unhealthy may only have asked for another program's.
-        private func exposure(at target: TargetAddress) async throws -> ExposureRow? {
+        /// Those that have the port of a target on this machine, or ask for it.
+        private func exposures(atPortOf target: TargetAddress) async throws -> [ExposureRow] {
             guard let address = target.hostPort, address.host.isLocal(among: Addresses.Host.ofThisMachine),
                 case .server = try await connection.client.status()
-            else { return nil }
+            else { return [] }
             let rows: [ExposureRow] = try AdminClient.decode(try await connection.client.list("exposures", ListQuery()).body)
-            return rows.first { $0.port == address.port && $0.protocol == nil && $0.healthy }
+            return rows.filter { $0.port == address.port && $0.protocol == nil }
         }
     }
 
@@ -130,5 +135,14 @@ struct ServiceCommands: AsyncParsableCommand {
                 try await Task.sleep(for: .milliseconds(.random(in: 10...200)))
             }
         }
+    }
+}
+
+extension ExposureRow {
+    /// One that is unhealthy may only have asked for another program's port. Without `bind`, only loopback is sure.
+    fileprivate func listens(at target: TargetAddress) -> Bool {
+        guard self.healthy, let address = target.hostPort?.address else { return false }
+        let bound: IPAddress = self.bind.flatMap { IPAddress($0) } ?? .loopback
+        return bound.isAny || bound == address
     }
 }

@@ -64,7 +64,12 @@ enum ServiceDiagnosis {
             return [(Problem(status: .fault, message: message, remedy: Self.kubeProxyRemedy), use)]
         }
         return [ServiceUse.Purpose.dns, .apiserver, .local, .distant].compactMap { purpose in
-            let tried: [ServiceUse] = uses.filter { $0.purpose == purpose && $0.outcome.result != .untried }
+            let planned: [ServiceUse] = uses.filter { $0.purpose == purpose }
+            let tried: [ServiceUse] = planned.filter { $0.outcome.result != .untried }
+            if tried.isEmpty, let first = planned.first {
+                let message = "\(Self.name(of: purpose)) was not tried: \(first.outcome.reason ?? "")"
+                return (Problem(status: .skipped, message: message), first)
+            }
             guard let first = tried.first, !tried.contains(where: \.hasArrived) else { return nil }
             let message =
                 "does not reach \(Self.name(of: purpose)), \(first.service.name) at \(first.service.address): "

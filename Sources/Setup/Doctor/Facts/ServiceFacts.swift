@@ -43,6 +43,19 @@ struct ServiceUse: Sendable, Equatable {
     var hasArrived: Bool { self.outcome.result == .answered || (self.outcome.result == .refused && self.expectsRefusal) }
     var probe: Probe? { Probe(self.purpose == .dns ? .dns : .tcp, to: self.service.address) }
     var endpoint: HostPort? { self.outcome.endpoint.flatMap { HostPort($0) } }
+
+    /// As untried, if what has become of its Service since may explain the failure.
+    func judged(by present: SampleService?) -> ServiceUse {
+        var use: ServiceUse = self
+        let ready: Set<HostPort> = present?.endpoints ?? []
+        let hasLastingPod: Bool = self.endpoint.map { ready.contains($0) && self.service.endpoints.contains($0) } ?? false
+        let lacksRule: Bool = self.outcome.result == .untranslated && !ready.isDisjoint(with: self.service.endpoints)
+        let hasLostDNS: Bool = self.purpose == .dns && ready.isEmpty
+        if !self.hasArrived, present != self.service, !hasLastingPod, !lacksRule, !hasLostDNS {
+            use.outcome = Probe.Outcome(.untried, "it changed meanwhile")
+        }
+        return use
+    }
 }
 
 extension KubernetesService {

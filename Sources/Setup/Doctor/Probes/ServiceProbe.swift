@@ -25,7 +25,7 @@ struct ServiceProbe: Sendable {
             }
     }
 
-    /// A failure counts only if it repeats, and its Service is still the same: in a busy cluster, pods come and go meanwhile.
+    /// A failure counts only if it repeats, and no change of its Service explains it: in a busy cluster, pods come and go.
     func uses(
         by nodes: [NodeHealth], of services: [SampleService], rereading: PresentEndpoints.Reader
     ) async -> [ServiceUse] {
@@ -36,7 +36,7 @@ struct ServiceProbe: Sendable {
         func hasFailed(_ use: ServiceUse) -> Bool { !use.hasArrived && use.outcome.result != .untried }
         let second: [ServiceUse] = await self.run(Array(Dictionary(grouping: first.filter(hasFailed), by: \.node).values))
         let present: [String: SampleService] = Dictionary((await rereading()?.services ?? services).map { ($0.name, $0) }) { $1 }
-        return first.filter { !hasFailed($0) } + second.filter { present[$0.service.name] == $0.service }
+        return first.filter { !hasFailed($0) } + second.map { $0.judged(by: present[$0.service.name]) }
     }
 
     /// Takes time in proportion to the Nodes plus the Services.
@@ -86,7 +86,7 @@ struct ServiceProbe: Sendable {
                 inquiry.domain = self.domain
                 if .now < deadline { outcomes = await self.fleet.outcomes(of: inquiry, on: sender) }
             } else {
-                let call = ServiceCall(by: ProbeSender(timeout: self.timeout), domain: self.domain)
+                let call = ServiceCall(by: ProbeSender(timeout: self.timeout), as: .server, domain: self.domain)
                 outcomes = await probes.concurrentMap { await call.outcome(of: $0) }
             }
             return zip(uses, outcomes).map { use, outcome in
