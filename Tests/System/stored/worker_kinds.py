@@ -86,7 +86,6 @@ class WorkerKinds(World):
         self[ORDINARY].set_up(*ordinary)
         commands = {
             DIALLED: ["join", c1.invite(DIALLED, "--dial", self.addresses[DIALLED])],
-            ORDINARY: ordinary,
             NEIGHBOUR: ["join", c1.invite(NEIGHBOUR)],
             EPHEMERAL: ["join", c1.invite("pool-*", "--uses", 2, "--ephemeral", f"{EPHEMERAL_SECONDS}s")],
             INSTANCE: ["join", c1.invite(INSTANCE)],
@@ -96,7 +95,7 @@ class WorkerKinds(World):
         assert "--node-ip" not in self.kubelet_defaults(ORDINARY).read_text()
         assert f"--node-ip={node_address(self[NEIGHBOUR])}" in self.kubelet_defaults(NEIGHBOUR).read_text()
         self[INSTANCE].ctl("expose", TRANSFER_PORT, "--port", INSTANCE_PORT)
-        return commands
+        return commands | {ORDINARY: ordinary}
 
     def enrolled(self, controller):
         return {row["name"]: row for row in self[controller].ctl("enrolment", "list")["workers"]}
