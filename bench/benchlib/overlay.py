@@ -54,8 +54,10 @@ def wait_for_pod(site: Site, name: str, source: Host, pod: str) -> None:
 def _add_flannel(network: cable.Network, tunnel: Tunnel) -> list[str]:
     """Returns each host's device that leads to the others' pods."""
     for number, name in enumerate(network.names):
-        network.ip(name, f"link add flannel.1 address 02:00:00:00:01:0{number} up type vxlan id 1 local {tunnel.addresses[number]} "
-                         f"dev {tunnel.devices[number]} dstport 8472 nolearning", f"address add 10.244.{number}.0/32 dev flannel.1")
+        source = f"local {tunnel.addresses[number]} dev {tunnel.devices[number]}"
+        network.ip(
+            name, f"link add flannel.1 address 02:00:00:00:01:0{number} up type vxlan id 1 {source} dstport 8472 nolearning",
+            f"address add 10.244.{number}.0/32 dev flannel.1")
         for other, address in enumerate(tunnel.addresses):
             if other != number:
                 network.ip(name, f"neighbour add 10.244.{other}.0 lladdr 02:00:00:00:01:0{other} dev flannel.1",
