@@ -150,7 +150,7 @@ let package = Package(
             ]),
         library(
             "TunnelPackets", in: .tunnel,
-            ["Support", "TunnelSession", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix"]),
+            ["Addresses", "Support", "TunnelSession", "TunnelTransport", "TunnelWire", "NIOCore", "NIOPosix"]),
         library("TunnelSession", in: .tunnel, ["Support", "TunnelWire", "DequeModule", "HeapModule", "NIOCore"]),
         library(
             "TunnelTransport", in: .tunnel,
@@ -367,7 +367,9 @@ let package = Package(
             ["Addresses", "AdminModel", "Kubernetes", "KubernetesSetup", "Provisioning", "Settings", "Support", "Yams"]),
         tests("KubernetesTests", ["Addresses", "Kubernetes", "Settings", "AsyncHTTPClient", "NIOCore"]),
         tests("MachineSetupTests", ["AdminModel", "Doctor", "MachineSetup", "Netlink", "Provisioning", "Settings", "TestKit"]),
-        tests("NodeNetworkTests", ["Addresses", "AdminModel", "Netlink", "NodeNetwork", "Settings", "Support"]),
+        tests(
+            "NodeNetworkTests",
+            ["Addresses", "AdminModel", "Netlink", "NodeNetwork", "Settings", "Support", "TunnelPackets", "TunnelWire"]),
         tests("PacketTraceTests", ["Addresses", "AdminModel", "Netlink", "PacketTrace", "Settings"]),
         tests(
             "ProvisioningTests",

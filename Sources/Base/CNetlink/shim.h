@@ -1,5 +1,6 @@
 #pragma once
 #include <linux/fib_rules.h>
+#include <linux/filter.h>
 #include <linux/inet_diag.h>
 #include <linux/net_namespace.h>
 #include <linux/netfilter/nf_tables.h>
@@ -7,8 +8,10 @@
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <linux/netlink.h>
 #include <linux/nexthop.h>
+#include <linux/pkt_cls.h>
 #include <linux/rtnetlink.h>
 #include <linux/sock_diag.h>
+#include <linux/tc_act/tc_mirred.h>
 
 // <sched.h> shows it only to programs that define _GNU_SOURCE before anything else.
 int setns(int descriptor, int type);

@@ -19,6 +19,9 @@ package struct Interface: Sendable {
     package let kind: String
     /// The address that a VXLAN device sends from, if it has a fixed one.
     package let vxlanSource: IPAddress?
+    /// The VNI of a VXLAN device that writes the plain header itself, in this network namespace.
+    let vxlanNetwork: UInt32?
+    let hardwareAddress: MACAddress?
     /// The UDP port at which a VXLAN or Geneve device listens, and to which it sends.
     package let tunnelPort: Int?
     /// The ID of the network namespace that has its peer or parent, if that is another.
@@ -100,6 +103,10 @@ package struct Interface: Sendable {
             }
         self.tunnelPort = port.map { Int($0.integer(UInt16.self).bigEndian) }
         self.vxlanSource = self.kind == "vxlan" ? source : nil
+        let isExtended: Bool = data[IFLA_VXLAN_COLLECT_METADATA]?.first == 1 || data[IFLA_VXLAN_GBP] != nil
+        let isPlain: Bool = self.kind == "vxlan" && !isExtended && self.linkedNamespace == nil
+        self.vxlanNetwork = isPlain ? data[IFLA_VXLAN_ID]?.integer(UInt32.self) : nil
+        self.hardwareAddress = MACAddress(attributes[IFLA_ADDRESS])
     }
 
     package func value(of sysctl: Sysctl) -> UInt32 { self.sysctls.dropFirst(4 * (sysctl.rawValue - 1)).integer(UInt32.self) }
@@ -119,6 +126,12 @@ package struct Interface: Sendable {
         var message = set(AF_INET, values)
         message.header.replaceSubrange(8..., with: [UInt8].host(UInt32(1)) + .host(UInt32(1)))
         try socket.change(message, to: "bring \(self.name) up")
+    }
+
+    package func set(hardwareAddress address: MACAddress) throws(KernelError) {
+        guard self.hardwareAddress != address else { return }
+        let message = Self.message(RTM_SETLINK, index: self.index, [.init(IFLA_ADDRESS, address.bytes)])
+        try NetlinkSocket(NETLINK_ROUTE).change(message, to: "set the address of \(self.name)")
     }
 
     /// Adds or deletes a single address.

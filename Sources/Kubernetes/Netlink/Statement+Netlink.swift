@@ -18,6 +18,7 @@ extension Statement {
         case .rememberCall(let set): Self.call(set.family, isAnswer: false) + [.update(set)]
         case .setSource(let address): [.immediate(address.bytes), .writeAddress(AddressFamily(address), isSource: true)]
         case .addMark(let bits): Self.mergeMark(bits, keeping: ~bits).expressions
+        case .hardwareSourcePrefix(let byte): [.payload(NFT_PAYLOAD_LL_HEADER, offset: 6, length: 1), .equals([byte])]
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
         case .outputInterface(let name): [.meta(NFT_META_OIFNAME), .equals(Self.interfaceName(name))]
         case .otherInputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name), NFT_CMP_NEQ)]

@@ -29,6 +29,8 @@ package enum Statement: Equatable, Sendable {
     case originalDestination(in: Ruleset.NamedSet)
     /// The datagram answers one that `rememberCall` has added to the set.
     case answersCall(in: Ruleset.NamedSet)
+    /// The first byte of the source in the Ethernet header.
+    case hardwareSourcePrefix(UInt8)
     case inputInterface(String)
     case otherInputInterface(than: String)
     /// The packet has no input interface, because this machine has made it. In the hook `postrouting`, a bridged packet looks the

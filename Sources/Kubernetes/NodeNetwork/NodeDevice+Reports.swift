@@ -7,6 +7,9 @@ import TunnelPackets
 
 /// What the device tells its daemon, `gotunnelctl routes` and the metrics.
 extension NodeDevice {
+    /// What is reported in place of an `OffloadMode`.
+    private static let shortcutMode = "shortcut"
+
     private var applied: NodeReconciler.Applied? { self.state.withLock { $0.applied } }
 
     package var assignment: NodeAssignment? { self.state.withLock { $0.assignment } }
@@ -39,6 +42,7 @@ extension NodeDevice {
 
     /// For `status`; nil until the device is open.
     package var offloadMode: String? {
+        guard !self.shortcut.isInUse else { return Self.shortcutMode }
         let mode: OffloadMode? = self.packets.offloadMode
         let isIneffective: Bool = mode == .gro && !self.state.withLock { $0.hasFlushTimeout }
         return isIneffective ? OffloadMode.single.rawValue : mode?.rawValue
@@ -116,7 +120,8 @@ extension NodeDevice {
         let offload = GaugeFamily(
             "gotunnel_node_network_offload", help: "1 for the way in which this kernel takes an overlay's packets.", in: registry)
         registry.onScrape { [unowned registry] in
-            offload.set(OffloadMode.allCases.map { ([("path", $0.rawValue)], $0.rawValue == self.offloadMode ? 1 : 0) })
+            let paths: [String] = [Self.shortcutMode] + OffloadMode.allCases.map(\.rawValue)
+            offload.set(paths.map { ([("path", $0)], $0 == self.offloadMode ? 1 : 0) })
             gauge.set(self.isUp ? 1 : 0)
             misrouted.set(Double(self.applied?.misrouted.count ?? 0))
             dropped.increment(by: self.state.withLock { $0.drops.takeUncounted() })

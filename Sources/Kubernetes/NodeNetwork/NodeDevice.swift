@@ -63,6 +63,7 @@ package final class NodeDevice: Sendable {
     private static let takeOverTime: Duration = .seconds(3)
 
     package let packets = PacketDevice()
+    let shortcut: Shortcut
     let state: Mutex<State>
     private let settings: NodeNetworkSettings
     private let intercept: InterceptSettings
@@ -84,6 +85,7 @@ package final class NodeDevice: Sendable {
         self.intercept = intercept
         self.statedPodCIDRs = podCIDRs
         self.logger = logger
+        self.shortcut = Shortcut(self.packets, logger: logger)
         let file = NodeAssignmentFile(directory: stateDirectory)
         let unsaved = Unsaved()
         self.file = file
@@ -219,7 +221,7 @@ package final class NodeDevice: Sendable {
         self.state.withLock { $0.phase = .released }
         // A running check has to finish, and with the carrier. Cut short, it would leave the table's stand-in. Without a carrier, it
         // would get no nexthop, and the IPv6 routes that it then adds would hide the fallback route for good.
-        await self.checks.run {}
+        await self.checks.run { await self.shortcut.update(nil, consumers: []) }
         if let descriptor = await self.packets.stopReading() { TUN.detach(descriptor) }
     }
 
@@ -248,6 +250,7 @@ package final class NodeDevice: Sendable {
             outcome = .failure(failure)
         }
         self.state.withLock { if $0.phase != .released { $0.outcome = outcome } }
+        await self.shortcut.update(try? outcome.get(), consumers: before.consumers)
         if case .success(let applied) = outcome { self.learn(from: applied, before) }
         let after: State = self.state.withLock { $0 }
         let isNews: Bool =
@@ -312,7 +315,9 @@ package final class NodeDevice: Sendable {
         if let counts = try? NodeKernel.outsideRefusals() {
             self.state.withLock { _ = $0.outside.recent.update(counts, now: .now) }
         }
-        if let device = try? Interface.named(NodeNetworkSettings.interface) { self.packets.set(queueDrops: device.sendDrops) }
+        for name in [NodeNetworkSettings.interface, NodeNetworkSettings.shortcutInterface] {
+            if let device = try? Interface.named(name) { self.packets.set(queueDrops: device.sendDrops, of: name) }
+        }
         let outcome: Result<NodeReconciler.Applied, KernelError> = self.reconciler.withLock { reconciler in
             let replacements: Int = reconciler.kernel.replacements
             let outcome = Result { () throws(KernelError) in try reconciler.enforce(input, hasLink: hasLink, opened: &opened) }

@@ -5,14 +5,15 @@ import Settings
 /// Closes the ways of the node network from its stored state, for a machine whose daemon has not run since it booted. What belongs
 /// in the tunnel is then dropped, and no stranger enters, as after a crash.
 package enum NodeProtection {
-    /// Does nothing if the machine has no place in a node network, or has the rules already. Blocks.
+    /// Does nothing if the machine has no place in a node network. Rules that exist stay. Blocks.
     package static func install(
         role: Role, stateDirectory: String, _ settings: NodeNetworkSettings = .init(), intercept: InterceptSettings = .init(),
         podCIDRs: [CIDR] = []
     ) throws(KernelError) {
-        guard let stored = NodeAssignmentFile(directory: stateDirectory).load(as: role),
-            try !Nftables.hasRules(in: NodeRules.table)
-        else { return }
+        guard let stored = NodeAssignmentFile(directory: stateDirectory).load(as: role) else { return }
+        // A daemon that has crashed leaves its filters. An earlier version, to which the operator may now return, would keep them.
+        if NodeKernel.isAbandoned { try ShortcutKernel.replaceFilters(with: []) }
+        guard try !Nftables.hasRules(in: NodeRules.table) else { return }
         var reconciler = NodeReconciler()
         try reconciler.protect(
             NodeInput(

@@ -7,47 +7,43 @@ import TunnelWire
 final class DeviceReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    static let largestRead: Int = Limits.framePayload + TunnelOffloadHeader.length
     private static let batchBytes: Int = 256 << 10
     private static let batchCount: Int = 128
     /// After this many batches in a row for one other event loop, that loop reads.
     static let handOverStreak: Int = 8
 
     private let descriptor: CInt
-    private let header: DeviceHeader
-    /// The UDP ports of overlays whose addresses netfilter may have rewritten.
-    private let rewrittenPorts: () -> [Int]
+    private let format: () -> ReadFormat
     private let handler: ([Packet]) -> Int?
     private let handOver: (Int) -> Void
     private var buffer = ByteBuffer()
-    private var lengths: [Int] = []
+    /// What each read has added to the buffer.
+    private var reads: [(length: Int, payload: ReadFormat.Payload)] = []
     private var packets: [Packet] = []
     /// The last `streak` batches were all for this other event loop.
     private var streakLoop: Int?
     private var streak = 0
 
     init(
-        descriptor: CInt, header: DeviceHeader, rewrittenPorts: @escaping () -> [Int], handler: @escaping ([Packet]) -> Int?,
+        descriptor: CInt, format: @escaping () -> ReadFormat, handler: @escaping ([Packet]) -> Int?,
         handOver: @escaping (Int) -> Void
     ) {
-        self.rewrittenPorts = rewrittenPorts
         self.descriptor = descriptor
-        self.header = header
+        self.format = format
         self.handler = handler
         self.handOver = handOver
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.readBatch(after: self.unwrapInboundIn(data))
-        PacketMetrics.shared.read.increment(by: self.lengths.count)
-        for length in self.lengths {
-            var payload: ByteBuffer? = self.buffer.readSlice(length: length)
-            payload?.moveReaderIndex(forwardBy: min(length, self.header.excess))
-            if let packet = payload.flatMap(Packet.init) {
-                self.packets.append(packet)
-            } else {
-                PacketMetrics.shared.dropped(.malformed)
+        PacketMetrics.shared.read.increment(by: self.reads.count)
+        for (length, payload) in self.reads {
+            switch payload {
+            case .inPlace(let start): self.add(self.buffer.getSlice(at: self.buffer.readerIndex + start, length: length - start))
+            case .copies(let copies): for copy in copies { self.add(copy) }
+            case .malformed: self.add(nil)
             }
+            self.buffer.moveReaderIndex(forwardBy: length)
         }
         let loop: Int? = self.handler(self.packets)
         self.packets.removeAll(keepingCapacity: true)
@@ -59,23 +55,26 @@ final class DeviceReader: ChannelInboundHandler {
         self.handOver(loop)
     }
 
+    private func add(_ payload: ByteBuffer?) {
+        guard let packet = payload.flatMap(Packet.init) else { return PacketMetrics.shared.dropped(.malformed) }
+        self.packets.append(packet)
+    }
+
     private func readBatch(after first: ByteBuffer) {
         self.buffer.clear(minimumCapacity: Self.batchBytes)
-        self.lengths.removeAll(keepingCapacity: true)
-        let rewrittenPorts: [Int] = self.rewrittenPorts()
+        self.reads.removeAll(keepingCapacity: true)
+        let format: ReadFormat = self.format()
+        let headroom: Int = format.headroom
         self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { bytes in
-            first.withUnsafeReadableBytes { bytes.copyMemory(from: $0) }
+            first.withUnsafeReadableBytes { UnsafeMutableRawBufferPointer(rebasing: bytes[headroom...]).copyMemory(from: $0) }
             var rest: UnsafeMutableRawBufferPointer = bytes
-            var length: Int = first.readableBytes
-            while length > 0 {
-                self.header.convertToWire(.init(rebasing: rest[..<length]))
-                if !rewrittenPorts.isEmpty, length > self.header.excess {
-                    OverlayChecksum.remove(from: .init(rebasing: rest[self.header.excess..<length]), ports: rewrittenPorts)
-                }
-                self.lengths.append(length)
+            var count: Int = first.readableBytes
+            while count > 0 {
+                let length: Int = headroom + count
+                self.reads.append((length, format.convert(.init(rebasing: rest[..<length]))))
                 rest = .init(rebasing: rest[length...])
-                guard self.lengths.count < Self.batchCount, rest.count >= Self.largestRead else { break }
-                length = read(self.descriptor, rest.baseAddress, Self.largestRead)
+                guard self.reads.count < Self.batchCount, rest.count >= headroom + ReadFormat.largestRead else { break }
+                count = read(self.descriptor, rest.baseAddress?.advanced(by: headroom), ReadFormat.largestRead)
             }
             return bytes.count - rest.count
         }

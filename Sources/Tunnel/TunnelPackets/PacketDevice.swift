@@ -1,28 +1,28 @@
 import Glibc
 import NIOCore
-import NIOPosix
 import Support
 import Synchronization
 import TunnelTransport
 import TunnelWire
 
-/// Reads and writes a TUN device. Any thread may write.
-///
-/// One event loop reads at a time, which keeps the packets in order, and that task moves to the loop that they are for. A queue for
-/// each loop would not spare packets the hop between loops, and a persistent device cannot get more queues without being deleted.
-///
-/// The device is read regardless of the state of the links. Holding back would only move the backlog into the kernel's FIFO,
-/// where one destination or flow delays all others; the sessions' queues are fair.
+/// Reads and writes the TUN device, and the TAP device of the shortcut. Any thread may write.
 package final class PacketDevice: PacketSink, Sendable {
     /// Takes a batch on its event loop. Returns the index of another consumer if that should rather have got it.
     package typealias Consumer = (eventLoop: any EventLoop, handler: @Sendable ([Packet]) -> Int?)
 
-    /// The writer's file descriptor keeps its number when the device is replaced, so a write never goes to another file.
-    private let output = Mutex<(writer: DeviceWriter?, endpoints: OverlayEndpoints)>((nil, OverlayEndpoints()))
+    private struct Output {
+        /// Its file descriptor keeps its number when the device is replaced, so a write never goes to another file.
+        var writer: DeviceWriter?
+        var endpoints = OverlayEndpoints()
+        var shortcut: ShortcutWriter?
+        var table = ShortcutTable()
+    }
+
+    private let output = Mutex(Output())
     private let rewrittenPorts = Mutex<[Int]>([])
-    /// One for each consumer.
-    private let channels = Mutex<[any Channel]>([])
-    private let queueDrops = Atomic<Int>(0)
+    private let input = DeviceInput()
+    private let shortcutInput = DeviceInput()
+    private let queueDrops = Mutex<[String: Int]>([:])
     private let metrics: PacketMetrics = .shared
 
     package init() {}
@@ -38,38 +38,28 @@ package final class PacketDevice: PacketSink, Sendable {
             $0.writer = writer
             $0.writer?.descriptor = copy
         }
-        for (eventLoop, handler) in consumers {
-            let own: CInt = fcntl(opened, F_DUPFD_CLOEXEC, 0)
-            guard own >= 0 else { throw IOError(errnoCode: errno, reason: "dup") }
-            let channel: any Channel = try await NIOPipeBootstrap(group: eventLoop)
-                .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: DeviceReader.largestRead))
-                .channelOption(.autoRead, value: false)
-                .channelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture {
-                        try channel.pipeline.syncOperations.addHandler(
-                            DeviceReader(
-                                descriptor: own, header: header, rewrittenPorts: { self.rewrittenPorts.withLock { $0 } },
-                                handler: handler, handOver: self.startReading))
-                    }
-                }
-                .takingOwnershipOfDescriptor(input: own).get()
-            self.channels.withLock { $0.append(channel) }
+        try await self.input.start(opened, consumers: consumers) {
+            .packets(header, rewrittenPorts: self.rewrittenPorts.withLock { $0 })
         }
-        self.startReading(on: 0)
-    }
-
-    /// Through the mailbox, and so after the packets that are on their way to that loop.
-    private func startReading(on index: Int) {
-        guard let channel = self.channels.withLock({ $0.dropFirst(index).first }) else { return }
-        LoopMailbox.of(channel.eventLoop).post { channel.setOptionIfPossible(.autoRead, value: true) }
     }
 
     /// Returns the file descriptor, which stays open; nil if there has been none.
     package func stopReading() async -> CInt? {
-        let channels: [any Channel] = self.channels.withLock { $0.takeAll() }
-        // A channel is closed already if the device was deleted.
-        for channel in channels { try? await channel.close() }
+        await self.input.stop()
         return self.output.withLock { $0.writer?.descriptor }
+    }
+
+    /// Takes ownership of the TAP device's file descriptor.
+    package func attachShortcut(_ descriptor: CInt, consumers: [Consumer]) async throws {
+        await self.detachShortcut()
+        self.output.withLock { $0.shortcut = ShortcutWriter(taking: descriptor) }
+        try await self.shortcutInput.start(descriptor, consumers: consumers) { .frames(self.output.withLock { $0.table }) }
+    }
+
+    package func detachShortcut() async {
+        await self.shortcutInput.stop()
+        // Closing deletes the device, which takes too long for the lock.
+        _ = self.output.withLock { $0.shortcut.take() }
     }
 
     /// Nil until the device is open.
@@ -77,18 +67,34 @@ package final class PacketDevice: PacketSink, Sendable {
 
     package func set(_ endpoints: OverlayEndpoints) { self.output.withLock { $0.endpoints = endpoints } }
 
+    package func set(_ table: ShortcutTable) { self.output.withLock { $0.table = table } }
+
     /// Names the UDP ports of overlays whose addresses netfilter may rewrite; see `OverlayChecksum`.
     package func set(rewrittenPorts ports: [Int]) { self.rewrittenPorts.withLock { $0 = ports } }
 
-    /// Takes the kernel's count of the packets that found the device's queue full. A new device counts from 0.
-    package func set(queueDrops total: Int) {
-        let before: Int = self.queueDrops.exchange(total, ordering: .relaxed)
+    /// Takes the kernel's count of the packets that found a device's queue full. A new device counts from 0.
+    package func set(queueDrops total: Int, of device: String) {
+        let before: Int = self.queueDrops.withLock { $0.updateValue(total, forKey: device) } ?? 0
         self.metrics.dropped(.deviceQueue, total < before ? total : total - before)
     }
 
     package func write(_ packets: ArraySlice<Packet>) {
-        let (writer, endpoints) = self.output.withLock { $0 }
-        let failures: Int = writer?.write(packets, endpoints: endpoints) ?? packets.count
+        let output: Output = self.output.withLock { $0 }
+        var failures: Int = 0
+        var rest: ArraySlice<Packet> = packets
+        func writeWrapped(upTo end: Int) {
+            guard end > rest.startIndex else { return }
+            failures += output.writer?.write(rest[..<end], endpoints: output.endpoints) ?? end - rest.startIndex
+            rest = rest[end...]
+        }
+        if let shortcut = output.shortcut {
+            for (index, packet) in zip(packets.indices, packets) {
+                guard let (arrival, label) = output.table.arrival(of: packet) else { continue }
+                writeWrapped(upTo: index)
+                if shortcut.write(arrival, of: packet, label: label) { rest = rest.dropFirst() }
+            }
+        }
+        writeWrapped(upTo: packets.endIndex)
         self.metrics.written.increment(by: packets.count - failures)
         if failures > 0 { self.metrics.dropped(.device, failures) }
     }

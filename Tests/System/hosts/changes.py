@@ -11,6 +11,8 @@ from tunnelkit.hosts import ruleset, run
 from tunnelkit.namespaces import network_namespace
 
 DEVICE = "gotunnel0"
+SHORTCUT_DEVICE = "gotunnel-pods"
+"""It has no address, and comes and goes with its sysctls."""
 
 
 class Item(NamedTuple):
@@ -43,6 +45,14 @@ def _devices(host):
                 yield Item("device", device["ifname"], f"{address['local']}/{address['prefixlen']}")
 
 
+def _traffic_control(host):
+    for qdisc in json.loads(run(host, "tc -json qdisc show")):
+        if qdisc["kind"] == "clsact":
+            for direction in "ingress", "egress":
+                filters = json.loads(run(host, f"tc -json filter show dev {qdisc['dev']} {direction}"))
+                yield from (Item("tc priority", str(entry["pref"]), f"{qdisc['dev']} {direction}") for entry in filters)
+
+
 def _routing(host):
     for version in 4, 6:
         for route in _ip(host, f"-{version} route show table all"):
@@ -72,13 +82,14 @@ def _sysctls(host):
         for path in Path("/proc/sys/net").rglob("*"):
             mode = path.stat().st_mode
             # One that cannot be written is a counter, and one that cannot be read is a command.
-            if stat.S_ISREG(mode) and mode & stat.S_IWUSR and mode & stat.S_IRUSR and path.name != "stable_secret":
+            is_setting = stat.S_ISREG(mode) and mode & stat.S_IWUSR and mode & stat.S_IRUSR and path.name != "stable_secret"
+            if is_setting and path.parent.name != SHORTCUT_DEVICE:
                 items.append(Item("sysctl", ".".join(path.parts[3:]), path.read_text().strip()))
     return items
 
 
 def _kernel(host):
-    return {*_devices(host), *_routing(host), *_nftables(host), *_sysctls(host)}
+    return {*_devices(host), *_traffic_control(host), *_routing(host), *_nftables(host), *_sysctls(host)}
 
 
 class Changes:

@@ -150,7 +150,8 @@ class Site:
         ends = ("w1", own, "w2", far, W2_PODS), ("w2", far, "w1", own, self.w1.pods)
         for place, device, peer, peers_device, pods in ends:
             run(place, f"ip link add {device.name} up address {device.mac} type vxlan id 1 dstport {port} nolearning "
-                       f"local {self.world.node(place, version)} remote {self.world.node(peer, version)}")
+                       f"local {self.world.node(place, version)}",
+                f"bridge fdb add {peers_device.mac} dev {device.name} dst {self.world.node(peer, version)} self permanent")
             for inner in BOTH:
                 run(place, f"ip neighbour add {pods.router[inner]} lladdr {peers_device.mac} dev {device.name}",
                     f"ip route add {pods.range[inner]} via {pods.router[inner]} dev {device.name} onlink")

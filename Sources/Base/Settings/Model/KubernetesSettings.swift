@@ -25,6 +25,8 @@ package struct NodeNetworkSettings: Sendable, Equatable {
     package var interfaceRoles: [InterfacePattern: InterfaceRole] = [:]
 
     package static let interface = "gotunnel0"
+    /// The TAP device by which pods' TCP gets past the CNI's overlay.
+    package static let shortcutInterface = "gotunnel-pods"
     /// Part of the range for benchmarks (RFC 2544): neither private nor the shared range of carriers and Tailscale.
     package static let defaultCIDR = CIDR(around: IPAddress(ipv4: 0xC613_0000), length: 16)
 

@@ -28,7 +28,20 @@ package enum TUN {
         return joining
     }
 
+    /// Creates a TAP device, which ends when the file descriptor is closed.
+    static func openTAP(_ name: String) throws(KernelError) -> CInt {
+        try Self.attach(name, flags: IFF_TAP) { tun_set_offloads($0, Self.basicOffloads) == 0 ? $0 : nil }
+    }
+
     private static func attach(_ name: String, flags: CInt, modes: [OffloadMode]) throws(KernelError) -> DeviceWriter {
+        try Self.attach(name, flags: IFF_TUN | flags) { descriptor in
+            guard tun_persist(descriptor) == 0, let header = Self.negotiate(descriptor) else { return nil }
+            return DeviceWriter(probing: descriptor, header: header, modes: modes)
+        }
+    }
+
+    /// - Parameter prepare: returns nil if it has failed with `errno`.
+    private static func attach<Device>(_ name: String, flags: CInt, prepare: (CInt) -> Device?) throws(KernelError) -> Device {
         let descriptor = Glibc.open(Self.path, O_RDWR | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
             throw KernelError(
@@ -37,14 +50,14 @@ package enum TUN {
         }
         var request = [UInt8](repeating: 0, count: 40)
         request.replaceSubrange(0..<name.utf8.count, with: name.utf8)
-        request.replaceSubrange(16..<18, with: [UInt8].host(UInt16(IFF_TUN | IFF_NO_PI | IFF_VNET_HDR | flags)))
-        guard tun_attach(descriptor, &request) == 0, tun_persist(descriptor) == 0, let header = Self.negotiate(descriptor) else {
+        request.replaceSubrange(16..<18, with: [UInt8].host(UInt16(IFF_NO_PI | IFF_VNET_HDR | flags)))
+        guard tun_attach(descriptor, &request) == 0, let device = prepare(descriptor) else {
             let code = errno
             close(descriptor)
             guard code == EBUSY || code == EINVAL else { throw KernelError("create \(name)", errno: code) }
             throw KernelError("another program has the device \(name); only one daemon on a machine can have node_network")
         }
-        return DeviceWriter(probing: descriptor, header: header, modes: modes)
+        return device
     }
 
     /// Ends the carrier. The file descriptor keeps its number, so that a late write goes to no other file.

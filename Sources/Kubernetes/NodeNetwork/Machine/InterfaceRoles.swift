@@ -53,7 +53,7 @@ struct InterfaceRoles: Sendable, Equatable {
         let mayLeadToOtherNodes: Bool
     }
 
-    /// Sorted by name, without loopback and the device. A router's interface stays while the machine is offline.
+    /// Sorted by name, without loopback and the devices of gotunnel. A router's interface stays while the machine is offline.
     let entries: [Entry]
     /// The first that matches a name gives its role, and without one it is outside. The CNIs' patterns are always there, so a new
     /// pod needs no new rule, and an overlay is closed from its first packet on.
@@ -94,11 +94,13 @@ struct InterfaceRoles: Sendable, Equatable {
 
         let connected: Set<String> = routers.union(facts[0].addresses.compactMap { facts[0].interfaceNames[$0.interface] })
         let names: Set<String> = connected.union(facts[0].interfaceNames.values)
-        self.entries = names.subtracting(["lo", NodeNetworkSettings.interface]).sorted().map { name in
-            let (role, reason): (InterfaceRole, Reason) = classify(name)
-            return Entry(
-                name: name, role: role, reason: reason, hasRouter: routers.contains(name), isConnected: connected.contains(name))
-        }
+        self.entries = names.subtracting(["lo", NodeNetworkSettings.interface, NodeNetworkSettings.shortcutInterface]).sorted()
+            .map { name in
+                let (role, reason): (InterfaceRole, Reason) = classify(name)
+                return Entry(
+                    name: name, role: role, reason: reason, hasRouter: routers.contains(name),
+                    isConnected: connected.contains(name))
+            }
         self.matches = Self.matches(for: self.entries, stated: stated)
     }
 

@@ -1,4 +1,5 @@
 import Netlink
+import Settings
 import Support
 
 /// What the CNI's overlay unwraps has only the rights of the machine that sent it.
@@ -28,7 +29,7 @@ extension NodeRules {
             self.input.workerMark, self.input.strangerMark, self.input.workerMark | self.input.strangerMark,
         ]
         .map { [.markBits(.max, mask: $0), .unanswered, .setConnectionMark($0)] }
-        self.add(.init("unwrapped", .filter, .prerouting, priority: -190, saving))
+        self.add(.init("unwrapped", .filter, .prerouting, priority: -190, self.shortcutRules + saving))
 
         let toClusterIPs: [Ruleset.Rule] = self.families.compactMap(\.services).map {
             [self.isOfStranger, .originalDestination(in: $0), .goto("refuse_at_overlay_port")]
@@ -55,6 +56,13 @@ extension NodeRules {
                     [self.isOfStranger, .goto("refuse_at_overlay_port")], [.destinationNAT, .goto("not_to_pods")],
                     [.goto("refuse")],
                 ]))
+    }
+
+    /// What the daemon has unwrapped has a label in place of the mark. No filter has taken what is still on the TAP device.
+    private var shortcutRules: [Ruleset.Rule] {
+        let labelled: Ruleset.Rule = [.hardwareSourcePrefix(ShortcutPlan.workerLabel), .addMark(self.input.workerMark)]
+        return [[.inputInterface(NodeNetworkSettings.shortcutInterface), .drop]]
+            + self.wrappingDevices.map { [.inputInterface($0)] + labelled }
     }
 
     /// Whoever forges an inner source chooses where the replies go, and could then send "replies" there too.

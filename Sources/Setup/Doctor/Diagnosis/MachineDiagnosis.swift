@@ -39,6 +39,7 @@ enum MachineDiagnosis {
     static func offload(_ path: String) -> Finding {
         let meaning: String =
             switch path {
+            case "shortcut": "the pods' TCP segments pass the tunnel unsplit, on any kernel"
             case "tunnel_gso", "tunnel_gso_padded": "the kernel takes an overlay's packets unsplit"
             case "udp_gso": "the kernel takes an overlay's packets in batches; Linux 6.17 and later are about twice as fast"
             case "gro": "the kernel takes an overlay's packets one by one, and joins them; Linux 6.17 and later are much faster"

@@ -109,4 +109,14 @@ package enum IPHeader: Equatable {
         sum.add(Int(self.transport.number) + self.payloadLength)
         return sum
     }
+
+    /// The checksum of a datagram that ends in a TCP segment. With its own checksum, that segment will add up to the complement
+    /// of its pseudo-header, so its data need not be read.
+    /// - Parameter headers: from the UDP header to the segment.
+    func udpChecksum(headers: UnsafeRawBufferPointer, aroundTCPIn inner: IPHeader) -> UInt16 {
+        var sum: InternetChecksum = self.pseudoHeader
+        sum.add(headers)
+        sum.add(Int(~inner.pseudoHeader.partial))
+        return sum.completeNonzero
+    }
 }

@@ -26,6 +26,8 @@ package struct OffloadHeader: Equatable {
         }
 
         var isOverlay: Bool { self.code & 0x60 != 0 }
+        /// What remains without the overlay.
+        var unwrapped: Segmentation { Segmentation(code: self.code & ~0x60) }
         fileprivate var outerHeaderLength: Int { self.code & 0x40 == 0 ? IPv4Header.length : IPv6Header.length }
     }
 

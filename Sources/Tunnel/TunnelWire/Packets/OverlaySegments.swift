@@ -54,21 +54,12 @@ struct OverlaySegments {
         let outer = rewrite(self.outer, at: 0)
         let inner = rewrite(self.inner, at: self.innerOffset)
 
-        var tcp: TCPHeader = self.tcp
-        tcp.sequence &+= UInt32(index * self.segmentSize)
-        if index > 0 { tcp.flags.remove(.cwr) }
-        if !isLast { tcp.flags.subtract([.psh, .fin]) }
-        tcp.checksum = inner.pseudoHeader.partial
-        tcp.write(to: ip, at: self.tcpOffset)
+        self.tcp.part(at: index * self.segmentSize, isLast: isLast, in: inner).write(to: ip, at: self.tcpOffset)
 
         var udp = UDPHeader(from: self.udp.sourcePort, to: self.udp.destinationPort, totalLength: outer.payloadLength)
         udp.write(to: ip, at: self.udpOffset)
         guard self.offload.flags.contains(.tunnelChecksum) else { return }
-        // With its checksum, the TCP segment will add up to the complement of its pseudo-header, so its data need not be read.
-        var sum: InternetChecksum = outer.pseudoHeader
-        sum.add(.init(rebasing: ip[self.udpOffset..<self.tcpOffset]))
-        sum.add(Int(~tcp.checksum))
-        udp.checksum = sum.completeNonzero
+        udp.checksum = outer.udpChecksum(headers: .init(rebasing: ip[self.udpOffset..<self.tcpOffset]), aroundTCPIn: inner)
         udp.write(to: ip, at: self.udpOffset)
     }
 }

@@ -83,12 +83,15 @@ package struct Packet: Sendable, Equatable {
         // TCP has its ports where UDP has.
         let hasPorts: Bool = header.carries(.tcp) || header.carries(.udp)
         let transport: UDPHeader? = hasPorts ? UDPHeader(ip, at: offset + header.headerLength) : nil
-        let ports: UInt64 = transport.map { UInt64($0.sourcePort) << 16 | UInt64($0.destinationPort) } ?? 0
+        return Self.flow(of: header, ports: transport.map { UInt32($0.sourcePort) << 16 | UInt32($0.destinationPort) } ?? 0)
+    }
+
+    static func flow(of header: IPHeader, ports: UInt32) -> UInt32 {
         let (source, destination): (PacketAddress, PacketAddress) = header.addresses
         let addresses: UInt64 = UInt64(source.digest) << 32 | UInt64(destination.digest)
         // The fragments of one IPv6 datagram need not agree on it.
         let number: UInt8 = header.isIPv6 && header.isFragment ? IPProtocol.fragment.number : header.transport.number
-        let key: UInt64 = addresses &* 0x9E37_79B9_7F4A_7C15 ^ (ports << 8 | UInt64(number))
+        let key: UInt64 = addresses &* 0x9E37_79B9_7F4A_7C15 ^ (UInt64(ports) << 8 | UInt64(number))
         return UInt32(truncatingIfNeeded: (key &* 0xBF58_476D_1CE4_E5B9) >> 32)
     }
 

@@ -7,7 +7,6 @@ package struct PacketSender: Equatable, Sendable {
 
     /// VXLAN's header, and the fixed part of Geneve's.
     private static let overlayHeaderLength: Int = 8
-    private static let ethernetHeaderLength: Int = 14
     /// The protocol type by which Geneve announces Ethernet (RFC 8926).
     private static let geneveEthernet: [UInt8] = [0x65, 0x58]
 
@@ -30,7 +29,7 @@ package struct PacketSender: Equatable, Sendable {
             guard ip.count > offset + Self.overlayHeaderLength else { return nil }
             let isGeneve: Bool = ip[(offset + 2)...].starts(with: Self.geneveEthernet)
             let options: Int = isGeneve ? 4 * Int(ip[offset] & 0x3F) : 0
-            offset += Self.overlayHeaderLength + options + Self.ethernetHeaderLength
+            offset += Self.overlayHeaderLength + options + EthernetHeader.length
         } else if !outer.carries(.ipip) {
             return nil
         }

@@ -14,7 +14,7 @@ package struct TCPHeader {
     package static let checksumOffset: Int = 16
 
     /// The source's, then the destination's.
-    private var ports: UInt32 = 0
+    private(set) var ports: UInt32 = 0
     var sequence: UInt32 = 0
     private var acknowledgement: UInt32 = 0
     /// The value is in the upper four bits.
@@ -49,6 +49,16 @@ package struct TCPHeader {
         fields.write(self.window)
         fields.write(self.checksum)
         fields.write(self.urgentPointer)
+    }
+
+    /// The header for a part of its data, with a pending checksum.
+    func part(at offset: Int, isLast: Bool, in ip: IPHeader) -> TCPHeader {
+        var part: TCPHeader = self
+        part.sequence &+= UInt32(offset)
+        if offset > 0 { part.flags.remove(.cwr) }
+        if !isLast { part.flags.subtract([.psh, .fin]) }
+        part.checksum = ip.pseudoHeader.partial
+        return part
     }
 
     /// This counts bytes, and includes the options.
