@@ -79,6 +79,8 @@ LINES: tuple[Line, ...] = (
     Line("dsl", "50 Mbit/s down and 5 up, both saturated", steady(50, 10, 1_500_000), steady(5, 10, 312_500),
          directions=("down", "up")),
     Line("long", "300 Mbit/s and 150 ms", steady(300, 75, 6_000_000), steady(300, 75, 6_000_000), connections=8),
+    Line("satellite", "20 Mbit/s, 600 ms and 0.1 % loss", steady(20, 300, 1_500_000), steady(20, 300, 1_500_000),
+         loss_percent=0.1),
     Line("shared-down", "30 Mbit/s with a queue of 300 ms, beside a neighbour's download", steady(30, 12, 1_125_000),
          steady(100, 12, 1_000_000), has_neighbour=True),
     Line("shared-up", "12 Mbit/s with a queue of 400 ms, beside a neighbour's upload", steady(100, 12, 1_000_000),

@@ -32,9 +32,15 @@ def _start_sides(site: Site) -> dict[str, Side]:
         prefix, length = (f"10.244.{number}.", "24") if inner == 4 else (f"fd00:244:{number}::", "64 nodad")
         ends = [network.node(name, outer) for name in workers]
         for index, host in enumerate(network.hosts[1:]):
-            vxlan = f"vxlan id {number + 1} local {ends[index]} remote {ends[1 - index]} dev gotunnel0 dstport 8472"
-            output_of([*host, *f"ip link add overlay{number} up type {vxlan}".split()])
-            output_of([*host, *f"ip address add {prefix}{index + 1}/{length} dev overlay{number}".split()])
+            device, mac, other = f"flannel.{number + 1}", f"02:00:00:00:0{number}:0", 1 - index
+            for command in (
+                f"ip link add {device} address {mac}{index} up type vxlan id {number + 1} local {ends[index]} dev gotunnel0 "
+                "dstport 8472 nolearning",
+                f"ip address add {prefix}{index + 1}/{length} dev {device}",
+                f"ip neighbour add {prefix}{other + 1} lladdr {mac}{other} dev {device}",
+                f"bridge fdb add {mac}{other} dev {device} dst {ends[other]} self permanent",
+            ):
+                output_of([*host, *command.split()])
         sides[side] = Side(tunnel, network.hosts[1], f"{prefix}2")
         wait_for_pod(site, side, network.hosts[1], f"{prefix}2")
     return sides

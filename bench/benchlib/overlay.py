@@ -17,11 +17,12 @@ from .packet_tunnels import BACKEND_PORT, Host, Tunnel, obstacle, start_gotunnel
 from .routes import start_raw_backend
 
 WIREGUARD: str = "wireguard-go"
+OFFLOADS: dict[str, str] = {"6.1": "gro", "6.12": "off", "6.17": "padded"}
+"""What gives this kernel the offloads of a distribution's."""
 STARTERS: dict[str, Callable[[Site, cable.Network], Tunnel]] = {
-    "OpenVPN": start_openvpn, WIREGUARD: start_wireguard, "none": partial(start_gotunnel, offload="none"),
-    "gro": partial(start_gotunnel, offload="gro"), "udp_gso": partial(start_gotunnel, offload="off"),
-    "padded": partial(start_gotunnel, offload="padded"), OURS: start_gotunnel}
-"""`padded` writes as gotunnel must on distributions' kernels from 6.17, also where this kernel would take less."""
+    "OpenVPN": start_openvpn, WIREGUARD: start_wireguard,
+    **{f"{linux} usual": partial(start_gotunnel, offload=offload, has_shortcut=False) for linux, offload in OFFLOADS.items()},
+    **{f"as {linux}": partial(start_gotunnel, offload=OFFLOADS[linux]) for linux in ("6.1", "6.12")}, OURS: start_gotunnel}
 PODS: tuple[str, ...] = ("10.244.0.2", "10.244.1.2", "10.244.2.2")
 """On the controller, on the worker that sends, and on another worker."""
 
@@ -35,15 +36,20 @@ class Side:
 
 def add_vxlan(site: Site, hosts: Sequence[Host], tunnel: Tunnel, number: int = 0) -> list[str]:
     """Returns the address of each host's pod. Overlays on the same hosts need different numbers."""
-    name, pods = f"overlay{number}", [f"10.244.{number}.{index + 1}" for index in range(len(hosts))]
-    for host, address, device, pod in zip(hosts, tunnel.addresses, tunnel.devices, pods, strict=True):
-        for command in (
-            f"ip link add {name} up type vxlan id {number + 1} local {address} dev {device} dstport 8472",
+    name, pods = f"flannel.{number + 1}", [f"10.244.{number}.{index + 1}" for index in range(len(hosts))]
+    macs = [f"02:00:00:00:0{number}:0{index}" for index in range(len(hosts))]
+    for host, address, device, pod, mac in zip(hosts, tunnel.addresses, tunnel.devices, pods, macs, strict=True):
+        commands = [
+            f"ip link add {name} address {mac} up type vxlan id {number + 1} local {address} dev {device} dstport 8472 nolearning",
             f"ip address add {pod}/32 dev {name}",
-            f"ip route add 10.244.{number}.0/24 dev {name} congctl {site.congestion_control}",
-            *(f"bridge fdb append 00:00:00:00:00:00 dev {name} dst {other}" for other in tunnel.addresses if other != address),
-        ):
+            f"ip route add 10.244.{number}.0/24 dev {name} congctl {site.congestion_control}"]
+        for other in range(len(hosts)):
+            if pods[other] != pod:
+                commands += [f"ip neighbour add {pods[other]} lladdr {macs[other]} dev {name}",
+                             f"bridge fdb add {macs[other]} dev {name} dst {tunnel.addresses[other]} self permanent"]
+        for command in commands:
             output_of([*host, *command.split()])
+    tunnel.wait_for_shortcut()
     return pods
 
 
@@ -94,9 +100,7 @@ def _start_side(outer: Site, name: str) -> Side:
     site.children.start("iperf3", [*pods[0], "iperf3", "--server"])
     for address in PODS:
         wait_for_pod(site, name, pods[1], address)
-    if tunnel.offload:
-        # The kernel decides, so a column's name does not tell.
-        print(f"note: in the column '{name}', the offload is {tunnel.offload}")
+    tunnel.wait_for_shortcut()
     return Side(Load(site.load.program, pods[1]), tunnel)
 
 
@@ -116,6 +120,11 @@ def _round_trip(side: Side, seconds: float) -> dict[str, float]:
     return {"overlay_p50": side.load.run("pingpong", f"{PODS[0]}:{BACKEND_PORT}", seconds)["p50_us"]}
 
 
+def _short_connections(side: Side, seconds: float) -> dict[str, float]:
+    result = side.load.run("connect", f"{PODS[0]}:{BACKEND_PORT}", 16, seconds)
+    return {"overlay_connect": result["count"] / result["seconds"]}
+
+
 def _small_packets(side: Side, seconds: float) -> dict[str, float]:
     command = f"iperf3 --client {PODS[0]} --udp --length 64 --bitrate 0 --time {max(1, round(seconds))} --json"
     received = json.loads(output_of([*side.load.within, *command.split()]))["end"]["sum_received"]
@@ -128,6 +137,8 @@ STAGE: Stage = Stage("pods, veth", tuple(STARTERS), (OURS, WIREGUARD), (
     _upload("worker", "to another worker's pod", PODS[2]),
     Measure("overlay-pingpong", "one-byte round trips between pods", (Figure("overlay_p50", "round trip, p50", "µs"),),
             _round_trip, obstacle),
+    Measure("overlay-connect", "new connections between pods, 16 at once: connect, one byte there and back, close",
+            (Figure("overlay_connect", "new connections", "1/s", more_is_better=True),), _short_connections, obstacle),
     Measure("overlay-small", "a flood of 64-byte datagrams between pods",
             (Figure("overlay_packets", "small packets delivered", "1/s", more_is_better=True),), _small_packets, obstacle),
 ), lambda site: {name: _start_side(site, name) for name in STARTERS})

@@ -2,13 +2,15 @@
 
 import shutil
 import subprocess
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
 from tunnelkit.admin import output_of
+from tunnelkit.machines import Machine
 from tunnelkit.network import LOOPBACK, make_certificate
-from tunnelkit.processes import cpu_seconds, wait_until
+from tunnelkit.processes import ChildFailed, cpu_seconds, wait_until
 
 from . import cable
 from .measure import Site
@@ -29,12 +31,20 @@ class Tunnel:
     """Of each host, like the devices."""
     devices: list[str] = field(default_factory=list)
     processes: list[str] = field(default_factory=list)
-    offload: str = ""
-    """Of gotunnel: how it writes an overlay's packets to its devices."""
+    with_shortcut: list[Machine] = field(default_factory=list)
+    """The daemons of gotunnel that are to take the shortcut past an overlay."""
 
     def start(self, name: str, command: list[str | Path]) -> None:
         self.site.children.start(name, command)
         self.processes.append(name)
+
+    def wait_for_shortcut(self) -> None:
+        """Programs without one, as of an earlier release, are measured as they are."""
+        with suppress(ChildFailed):
+            wait_until("the shortcut is in use", lambda: all(
+                machine.status()["process"]["offload"] == "shortcut" for machine in self.with_shortcut), self.site.children, 5)
+            return
+        print("note: the daemons take no shortcut past the overlay")
 
     def cpu_seconds(self) -> float:
         return sum(cpu_seconds(self.site.children.process(name)) for name in self.processes)
@@ -50,7 +60,7 @@ def succeeds(command: list[str]) -> bool:
 
 
 def start_gotunnel(site: Site, network: cable.Network, offload: str = "on", cluster: str = "",
-                   wrapper: tuple[str, ...] = ()) -> Tunnel:
+                   wrapper: tuple[str, ...] = (), has_shortcut: bool = True) -> Tunnel:
     """Node addresses need no apiserver, so none runs. `cluster` is for the server's section `kubernetes`."""
     service = f'services: {{raw: {{targets: ["{LOOPBACK}:{BACKEND_PORT}"]}}}}'
     forward = f'forwards: [{{listen: "{LOOPBACK}:{FORWARD_PORT}", service: raw}}]'
@@ -58,12 +68,14 @@ def start_gotunnel(site: Site, network: cable.Network, offload: str = "on", clus
     network.plan_cluster([controller], workers)
     tunnel = Tunnel(site, devices=["gotunnel0"] * len(network.names), processes=network.names)
     for name in network.names:
-        launcher = ["env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}", *wrapper]
+        launcher = ["env", f"GOTUNNEL_OVERLAY_OFFLOAD={offload}", f"GOTUNNEL_OVERLAY_SHORTCUT={'on' if has_shortcut else 'off'}",
+                    *wrapper]
         keys = (f"node_network: true, {cluster}", service) if name == controller else ("node_network: true", forward)
         machine = network.start(name, *keys, launcher=launcher)
         network.wait(f"{name} has its node address", machine.node_address)
         tunnel.addresses.append(machine.node_address())
-        tunnel.offload = machine.status()["process"].get("offload", "")
+        if has_shortcut:
+            tunnel.with_shortcut.append(machine)
     return tunnel
 
 

@@ -221,6 +221,57 @@ def test_pods_get_joined_segments_from_another_guest_and_across_an_upgrade(nodes
     w1.run("rm /run/sent /run/echoed")
 
 
+def test_pods_take_the_shortcut_once_the_kernel_has_its_modules(nodes, report):
+    """Each pod is behind a veth, and verifies each checksum. One connection echoes its data, so both kernels send and receive."""
+    c1, w1 = nodes["c1"], nodes["w1"]
+    for own, other, near, far in ("c1", "w1", 1, 2), ("w1", "c1", 2, 1):
+        nodes[own].run(f"""
+            echo 'install act_mirred /bin/false' >/etc/modprobe.d/absent.conf
+            iptables -F INPUT; iptables -A FORWARD -m conntrack --ctstate INVALID -j DROP; sysctl -w net.ipv4.ip_forward=1
+            ip link add flannel.1 up mtu 1450 address 02:00:00:00:02:0{near} \\
+                type vxlan id 200 dstport 8472 local {ADDRESSES[own]} nolearning
+            ip address add 10.250.{near}.0/32 dev flannel.1
+            ip neighbour add 10.250.{far}.0 lladdr 02:00:00:00:02:0{far} dev flannel.1
+            bridge fdb add 02:00:00:00:02:0{far} dev flannel.1 dst {ADDRESSES[other]} self permanent
+            ip route add 10.250.{far}.0/24 via 10.250.{far}.0 dev flannel.1 onlink
+            ip netns add short; ip link add cali9 up mtu 1450 type veth peer eth0 mtu 1450 netns short
+            ip address add 10.250.{near}.1/24 dev cali9; ip -n short address add 10.250.{near}.2/24 dev eth0
+            ip -n short link set eth0 up; ip -n short route add default via 10.250.{near}.1
+            ethtool -K cali9 tx off; ip netns exec short ethtool -K eth0 rx off""")
+    c1.start("short", "ip", "netns", "exec", "short", "socat", "-b65536", "TCP-LISTEN:80,fork", "EXEC:cat")
+    w1.run(f"head -c {overlay.SIZE} /dev/urandom >/run/data")
+
+    def echo():
+        w1.run("ip netns exec short socat -b65536 -t600 - TCP:10.250.1.2:80,retry=30 </run/data | cmp - /run/data")
+
+    for guest in nodes.values():
+        wait_for("the daemon names the module", lambda guest=guest: "act_mirred" in guest.run("journalctl -u 'gotunnel-*'"), 120)
+        assert reported_path(guest) in PATHS[guest.kernel]
+    echo()
+    for guest in nodes.values():
+        assert "clsact" not in guest.run("tc qdisc")
+        guest.run("rm /etc/modprobe.d/absent.conf; gotunnelctl upgrade")
+        wait_for("the shortcut is in use", lambda guest=guest: "offload shortcut" in guest.run("gotunnelctl status --verbose"), 120)
+    echo()
+    for guest in nodes.values():
+        counts = json.loads(guest.run("ip -json -stats link show gotunnel-pods"))[0]["stats64"]
+        lengths = [counts[way]["bytes"] // counts[way]["packets"] for way in ("rx", "tx")]
+        report(f"Linux {guest.run('uname -r').strip()}: {lengths} bytes per frame, with ACKs")
+        assert min(counts[way]["bytes"] for way in ("rx", "tx")) > overlay.SIZE
+        assert min(lengths) > overlay.MTU
+        assert guest.run("ip netns exec short nstat -asz TcpInCsumErrors").split()[2] == "0"
+
+    # The unit removes a crashed daemon's filters.
+    w1.run("""mkdir -p /run/systemd/system/gotunnel-client.service.d; cd /run/systemd/system/gotunnel-client.service.d
+        printf '[Service]\\nRestart=no\\n' >stay.conf; systemctl daemon-reload; systemctl kill -s KILL --kill-whom=main gotunnel-client""")
+    wait_for("the filters are gone", lambda: "clsact" not in w1.run("tc qdisc"), 120)
+    w1.run("rm /run/systemd/system/gotunnel-client.service.d/stay.conf; systemctl daemon-reload; systemctl restart gotunnel-client")
+    for guest in nodes.values():
+        guest.run("ip link delete flannel.1")
+    wait_for_answer(w1, f"{ADDRESSES['c1']}:{PORT}", "c1")
+    wait_for("c1 has left the shortcut", lambda: "offload shortcut" not in c1.run("gotunnelctl status --verbose"), 120)
+
+
 @pytest.mark.pair("stable")
 def test_an_upgrade_gives_an_existing_device_its_timeout(nodes):
     c1 = nodes["c1"]
