@@ -1,9 +1,9 @@
 import Addresses
-import Netlink
 import Testing
 import TunnelPackets
 import TunnelWire
 
+@testable import Netlink
 @testable import NodeNetwork
 
 @Suite struct ShortcutPlanTests {
@@ -15,9 +15,10 @@ import TunnelWire
         return self.plan(machine, remotes: Dictionary(uniqueKeysWithValues: remotes))
     }
 
-    private func plan(_ machine: Machine, remotes: [MACAddress: IPAddress]) -> ShortcutPlan {
+    private func plan(_ machine: Machine, remotes: [MACAddress: IPAddress], mtu: Int = 1_450) -> ShortcutPlan {
         ShortcutPlan(
-            [machine.state.ipv4], devices: [VXLANDevice(index: 9, address: Self.own, port: 8_472, network: 1, remotes: remotes)])
+            [machine.state.ipv4],
+            devices: [VXLANDevice(index: 9, address: Self.own, port: 8_472, network: 1, mtu: mtu, remotes: remotes)], mtu: 1_500)
     }
 
     /// By each Node's number, whether it has a worker's rights.
@@ -52,9 +53,22 @@ import TunnelWire
         #expect(self.plan(.controller(), remotes: remotes).isEmpty)
     }
 
-    @Test func soDoThoseBeyondAFiltersSize() {
-        let nodes = (0..<2_500).map { "198.19.\(1 + $0 / 250).\(1 + $0 % 250)" }
-        #expect(self.plan(.controller(), nodes: nodes).table.entries.count == Classifier.keyLimit)
+    @Test func aLargeClusterGetsFiltersThatFitIntoAPage() {
+        let plan = self.plan(.controller(), nodes: (0..<2_500).map { "198.19.\(1 + $0 / 250).\(1 + $0 % 250)" })
+        let filters = plan.filters(tap: 20, tun: 21)
+        #expect(plan.table.entries.count == 2_500)
+        #expect(Set(filters.map(\.place)).count == filters.count)
+        #expect(filters.allSatisfy { $0.message.encoded().count < 3_200 })
+    }
+
+    @Test func aControllerThatIsTheWorkersGatewayHasItToo() {
+        #expect(
+            self.workers(in: self.plan(Machine(address: "10.0.0.12", gateway: "10.0.0.11"), nodes: ["10.0.0.11"])) == [1: false])
+    }
+
+    @Test func noOriginalGoesOnThatWouldBeFragmented() {
+        let remotes = [MACAddress(prefix: 2, suffix: 1): ip("198.19.0.2")]
+        #expect([Machine(), .controller()].map { self.plan($0, remotes: remotes, mtu: 1_451).isEmpty } == [false, true])
     }
 
     @Test func onlyAMachineWithAFallbackRouteLetsThePacketsGoOn() {

@@ -17,8 +17,8 @@ package struct Classifier: Sendable, Equatable {
         }
     }
 
-    /// Each key takes two of the 4096 instructions that a program may have.
-    package static let keyLimit: Int = 1_900
+    /// Many kernels refuse to delete a filter whose description does not fit into a page. Each key takes 16 bytes of that.
+    package static let keyLimit: Int = 128
 
     private let alternatives: [[Field]]
     private let keyOffset: Int

@@ -67,7 +67,7 @@ package struct TrafficControl: Sendable {
         let socket = try NetlinkSocket(NETLINK_ROUTE)
         let needed = Set(filters.map(\.place.interface))
         for place in self.places.subtracting(filters.map(\.place)) {
-            try socket.change(place.message(RTM_DELTFILTER), to: "remove a tc filter", unless: ENOENT, ENODEV, EINVAL)
+            try socket.change(place.message(RTM_DELTFILTER), to: "remove a tc filter", unless: ENOENT, ENODEV)
         }
         for interface in Set(self.places.map(\.interface)).subtracting(needed).subtracting(self.withOtherFilters) {
             try socket.change(Self.qdisc(RTM_DELQDISC, on: interface), to: "remove a qdisc", unless: ENOENT, ENODEV, EINVAL)

@@ -9,14 +9,16 @@ package struct VXLANDevice: Sendable, Equatable {
     package let port: UInt16
     /// The VNI.
     package let network: UInt32
+    package let mtu: Int
     /// The table's entries that the CNI has made, each with the one address that it sends to.
     package let remotes: [MACAddress: IPAddress]
 
-    package init(index: UInt32, address: MACAddress, port: UInt16, network: UInt32, remotes: [MACAddress: IPAddress]) {
+    package init(index: UInt32, address: MACAddress, port: UInt16, network: UInt32, mtu: Int, remotes: [MACAddress: IPAddress]) {
         self.index = index
         self.address = address
         self.port = port
         self.network = network
+        self.mtu = mtu
         self.remotes = remotes
     }
 
@@ -44,7 +46,7 @@ package struct VXLANDevice: Sendable, Equatable {
             }
         }
         self.init(
-            index: interface.index, address: address, port: UInt16(port), network: network,
+            index: interface.index, address: address, port: UInt16(port), network: network, mtu: interface.mtu,
             remotes: remotes.filter { !unusual.contains($0.key) })
     }
 }

@@ -11,13 +11,14 @@ package enum NodeProtection {
         podCIDRs: [CIDR] = []
     ) throws(KernelError) {
         guard let stored = NodeAssignmentFile(directory: stateDirectory).load(as: role) else { return }
+        if try !Nftables.hasRules(in: NodeRules.table) {
+            var reconciler = NodeReconciler()
+            try reconciler.protect(
+                NodeInput(
+                    assignment: stored.assignment, learned: stored.learned, intercept: intercept, ownPorts: settings.allowedPorts,
+                    statedPodCIDRs: podCIDRs, statedRoles: settings.interfaceRoles))
+        }
         // A daemon that has crashed leaves its filters. An earlier version, to which the operator may now return, would keep them.
         if NodeKernel.isAbandoned { try ShortcutKernel.replaceFilters(with: []) }
-        guard try !Nftables.hasRules(in: NodeRules.table) else { return }
-        var reconciler = NodeReconciler()
-        try reconciler.protect(
-            NodeInput(
-                assignment: stored.assignment, learned: stored.learned, intercept: intercept, ownPorts: settings.allowedPorts,
-                statedPodCIDRs: podCIDRs, statedRoles: settings.interfaceRoles))
     }
 }

@@ -31,10 +31,12 @@ enum ReadFormat {
         case .frames(let table):
             switch table.wrap(bytes) {
             case .payload(let start)?: return .inPlace(from: start)
-            case .tooLong?: return .copies(table.wrapHalves(UnsafeRawBufferPointer(bytes)))
+            case .needsParts?: return .copies(table.wrapParts(UnsafeRawBufferPointer(bytes)))
             case .damaged?: return .malformed
-            // The kernel sends its multicast reports by every device.
-            case nil: return .copies([])
+            case nil:
+                // The kernel sends its multicast reports by every device.
+                let isForGroup: Bool = (bytes.dropFirst(self.headroom + OffloadHeader.length).first ?? 0) & 1 == 1
+                return isForGroup ? .copies([]) : .malformed
             }
         }
     }

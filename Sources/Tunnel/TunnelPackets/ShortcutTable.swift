@@ -44,11 +44,11 @@ package struct ShortcutTable: Sendable, Equatable {
         return self.entries[Ends(local: frame.ethernet.source, remote: frame.ethernet.destination)]?.path.wrap(frame, in: bytes)
     }
 
-    /// For a frame that is too long for one PACKET, as a Node's receive offload can make it.
-    func wrapHalves(_ bytes: UnsafeRawBufferPointer) -> [ByteBuffer] {
+    /// For a frame that no PACKET can hold. A Node's receive offload can make one too long.
+    func wrapParts(_ bytes: UnsafeRawBufferPointer) -> [ByteBuffer] {
         guard let (frame, content) = Self.frame(in: bytes) else { return [] }
-        return frame.halves(of: content, headroom: VXLANPath.headroom).compactMap { half in
-            var payload: ByteBuffer = half
+        return frame.parts(of: content, headroom: VXLANPath.headroom).compactMap { part in
+            var payload: ByteBuffer = part
             guard case .payload(let start)? = payload.withUnsafeMutableReadableBytes(self.wrap) else { return nil }
             payload.moveReaderIndex(forwardBy: start)
             return payload

@@ -49,10 +49,11 @@ def mac(host, version):
 
 
 def start_flannel(site, host):
-    """Like flannel, it gives both devices 50 bytes less than the uplink, which is too much for IPv6."""
+    """On a worker, its MTU is more than the controllers' LAN can carry by IPv6."""
     for version, device in DEVICES.items():
         single, length = ("32", 24) if version == 4 else ("128 nodad", 64)
-        run(host, f"ip link add {device} up mtu 1450 address {mac(host, version)} type vxlan id 1 dstport 8472 nolearning "
+        mtu = 1_430 if version == 6 and host in LAN else 1_450
+        run(host, f"ip link add {device} up mtu {mtu} address {mac(host, version)} type vxlan id 1 dstport 8472 nolearning "
                   f"local {site.node(host, version)}",
             f"ip address add {prefix(host, version)}0/{single} dev {device}")
         for other in set(MEMBERS) - {host}:

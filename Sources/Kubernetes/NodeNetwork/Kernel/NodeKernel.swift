@@ -138,7 +138,6 @@ package struct NodeKernel: Sendable {
 
     /// Removes everything, the device too.
     package static func remove(_ file: NodeAssignmentFile?) throws(KernelError) {
-        try ShortcutKernel.replaceFilters(with: [])
         try Interface.named(NodeNetworkSettings.interface)?.delete()
         // The configuration may be gone, but the first rule for a destination is that for node_cidr, and names the second table.
         let rule = try RoutingRule.all(.ipv4).first {
@@ -150,6 +149,7 @@ package struct NodeKernel: Sendable {
         // Fails on a kernel without IPv6.
         try? Self.set(routes: [], rules: [], .ipv6, tables)
         try Nftables.remove(table: NodeRules.table)
+        try ShortcutKernel.replaceFilters(with: [])
         file?.remove()
     }
 

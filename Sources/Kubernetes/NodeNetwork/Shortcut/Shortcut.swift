@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import NIOPosix
 import Netlink
@@ -13,9 +14,11 @@ final class Shortcut: Sendable {
         var kernel = ShortcutKernel()
         /// The index of the TAP device that this process has open.
         var tap: UInt32?
-        /// The kernel would look for a missing module at each attempt.
-        var refusal: (plan: ShortcutPlan, error: KernelError)?
+        var refusal: (error: KernelError, until: ContinuousClock.Instant)?
     }
+
+    /// Each attempt creates a device, and may have the kernel look for a module.
+    private static let retryInterval: Duration = .seconds(60)
 
     private let state = Mutex(State())
     private let obstacle = Mutex<ShortcutKernel.Obstacle?>(.noOverlay)
@@ -51,7 +54,7 @@ final class Shortcut: Sendable {
     }
 
     private func open(_ plan: ShortcutPlan, consumers: [PacketDevice.Consumer]) async throws(ShortcutKernel.Obstacle) {
-        if let refusal = self.state.withLock({ $0.refusal }), refusal.plan == plan { throw .kernel(refusal.error) }
+        if let refusal = self.state.withLock({ $0.refusal }), .now < refusal.until { throw .kernel(refusal.error) }
         do throws(KernelError) {
             if let descriptor = try await Self.blocking(self.openDeviceIfGone) {
                 do { try await self.packets.attachShortcut(descriptor, consumers: consumers) } catch {
@@ -60,7 +63,8 @@ final class Shortcut: Sendable {
             }
             try await Self.blocking { () throws(KernelError) in try self.install(plan) }
         } catch {
-            self.state.withLock { $0.refusal = (plan, error) }
+            // A device that has vanished meanwhile may be back at the next check.
+            if error.code != ENODEV { self.state.withLock { $0.refusal = (error, .now + Self.retryInterval) } }
             throw .kernel(error)
         }
     }
@@ -75,7 +79,7 @@ final class Shortcut: Sendable {
     private func install(_ plan: ShortcutPlan) throws(KernelError) {
         guard let tap = try Interface.named(NodeNetworkSettings.shortcutInterface),
             let tun = try Interface.named(NodeNetworkSettings.interface)
-        else { throw KernelError("another program has deleted a device") }
+        else { throw KernelError("find the devices", errno: ENODEV) }
         try tap.set(hardwareAddress: ShortcutTable.deviceAddress)
         try tap.bringUp(with: [:])
         self.packets.set(plan.table)

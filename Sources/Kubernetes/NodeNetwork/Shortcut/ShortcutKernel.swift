@@ -18,10 +18,12 @@ struct ShortcutKernel: Sendable {
             switch self {
             case .switchedOff: "GOTUNNEL_OVERLAY_SHORTCUT is off"
             case .unsettled: "the node network is not in its usual state"
-            case .noOverlay: "no VXLAN device of the CNI names a Node behind the tunnel"
+            case .noOverlay: "no VXLAN device of the CNI with a suitable MTU names a Node behind the tunnel"
             case .ebpf: "the CNI uses eBPF"
             case .otherProgram: "another program has a qdisc or a tc filter on \(NodeNetworkSettings.interface) or the overlay"
-            case .kernel(let error): "\(error); the kernel needs the modules sch_ingress, cls_bpf and act_mirred"
+            case .kernel(let error) where error.code == ENOENT || error.code == EOPNOTSUPP:
+                "\(error); the kernel needs the modules sch_ingress, cls_bpf and act_mirred"
+            case .kernel(let error): "\(error)"
             }
         }
     }
@@ -39,6 +41,7 @@ struct ShortcutKernel: Sendable {
         guard let applied, applied.plan.input.fallback == .onStandby, !applied.plan.input.isOnTrial else { throw .unsettled }
         var devices: [VXLANDevice] = []
         var isShared: Bool = false
+        var mtu: Int = 0
         do {
             for overlay in applied.plan.overlayDevices {
                 if let interface = try Interface.named(overlay.name), let device = try VXLANDevice(reading: interface) {
@@ -46,6 +49,7 @@ struct ShortcutKernel: Sendable {
                 }
             }
             if !devices.isEmpty, let tun = try Interface.named(NodeNetworkSettings.interface) {
+                mtu = tun.mtu
                 isShared = try !TrafficControl(of: Set(devices.map(\.index) + [tun.index])).managedByOthers.isEmpty
             }
         } catch {
@@ -53,7 +57,7 @@ struct ShortcutKernel: Sendable {
         }
         guard Self.ebpfDevices.allSatisfy({ if_nametoindex($0) == 0 }) else { throw .ebpf }
         guard !isShared else { throw .otherProgram }
-        let plan = ShortcutPlan([applied.state.ipv4, applied.ipv6].compactMap(\.self), devices: devices)
+        let plan = ShortcutPlan([applied.state.ipv4, applied.ipv6].compactMap(\.self), devices: devices, mtu: mtu)
         guard !plan.isEmpty else { throw .noOverlay }
         return plan
     }

@@ -29,17 +29,22 @@ struct ShortcutPlan: Sendable, Equatable {
 
     init() {}
 
-    /// - Parameter families: those that work.
-    init(_ families: [KernelState.Family], devices: [VXLANDevice]) {
+    /// - Parameters:
+    ///   - families: those that work.
+    ///   - mtu: of the TUN device.
+    init(_ families: [KernelState.Family], devices: [VXLANDevice], mtu: Int) {
         let ways: [Ways] = families.map(Ways.init)
         self.keepsOriginals = families.contains { $0.plan.fallback != nil }
         for device in devices where devices.count(where: { $0.address == device.address }) == 1 {
             let bySuffix = Dictionary(grouping: device.remotes, by: \.key.suffix)
             var suffixes: [UInt32] = []
-            for (suffix, remotes) in bySuffix.sorted(by: { $0.key < $1.key }) where suffixes.count < Classifier.keyLimit {
+            for (suffix, remotes) in bySuffix.sorted(by: { $0.key < $1.key }) {
                 guard remotes.count == 1, let (remote, destination) = remotes.first,
                     let entry = ways.lazy.compactMap({ $0.entry(for: destination, on: device) }).first
                 else { continue }
+                // No filter could end an original's fragments, so its data would be sent twice.
+                let mayBeFragmented: Bool = device.mtu + EthernetHeader.length + entry.path.overhead > mtu
+                guard !(self.keepsOriginals && mayBeFragmented) else { continue }
                 self.table.entries[.init(local: device.address, remote: remote)] = entry
                 suffixes.append(suffix)
             }
@@ -54,11 +59,10 @@ struct ShortcutPlan: Sendable, Equatable {
         private let nonWorkers: Set<IPAddress>
 
         init(_ family: KernelState.Family) {
-            let plan: NodePlan = family.plan
-            let nodes: [IPAddress] = plan.input.isWorker ? plan.otherNodes.filter { !plan.localAddresses.contains($0) } : []
+            let reasons: [TunnelList.Reason] = [.nodeCIDR, .allNodes, .routers]
             self.family = family
-            self.carried = RangeSet(plan.ranges + nodes.map { CIDR($0) })
-            self.nonWorkers = Set(plan.machines)
+            self.carried = RangeSet(reasons.flatMap(family.list.ranges))
+            self.nonWorkers = Set(family.plan.machines)
         }
 
         func entry(for destination: IPAddress, on device: VXLANDevice) -> ShortcutTable.Entry? {
@@ -81,24 +85,28 @@ struct ShortcutPlan: Sendable, Equatable {
 
     /// In an order in which no packet is lost while they are installed.
     func filters(tap: UInt32, tun: UInt32) -> [TrafficFilter] {
-        self.overlays.flatMap { overlay in
-            let index: UInt32 = overlay.device.index
-            let labelled = Classifier(anyOf: [[]], keys: [index], at: Self.sourceSuffixOffset)
-            let leaving: Classifier = Self.frames(of: overlay, in: [], at: 0)
-            let filters: [TrafficFilter] = [
-                TrafficFilter(at: .init(interface: tap, .ingress, handle: index), labelled, .deliver(on: index)),
-                TrafficFilter(
-                    at: .init(interface: index, .egress, handle: 1), leaving,
-                    self.keepsOriginals ? .copy(to: tap) : .send(by: tap)),
-            ]
-            guard self.keepsOriginals else { return filters }
-            return filters
-                + [AddressFamily.ipv4, .ipv6].map { family in
-                    let handle: UInt32 = index << 1 | (family == .ipv6 ? 1 : 0)
-                    return TrafficFilter(
-                        at: .init(interface: tun, .egress, handle: handle), Self.originals(of: overlay, family), .consume)
-                }
+        var filters: [TrafficFilter] = []
+        func add(to interface: UInt32, _ direction: TrafficFilter.Direction, _ match: Classifier, _ action: TrafficFilter.Action)
+        {
+            let handle = UInt32(1 + filters.count { $0.place.interface == interface })
+            filters.append(TrafficFilter(at: .init(interface: interface, direction, handle: handle), match, action))
         }
+        for overlay in self.overlays {
+            let index: UInt32 = overlay.device.index
+            add(to: tap, .ingress, Classifier(anyOf: [[]], keys: [index], at: Self.sourceSuffixOffset), .deliver(on: index))
+            for start in stride(from: 0, to: overlay.suffixes.count, by: Classifier.keyLimit) {
+                let part = Overlay(
+                    device: overlay.device, suffixes: Array(overlay.suffixes[start...].prefix(Classifier.keyLimit)))
+                add(
+                    to: index, .egress, Self.frames(of: part, in: [], at: 0),
+                    self.keepsOriginals ? .copy(to: tap) : .send(by: tap))
+                guard self.keepsOriginals else { continue }
+                for family in AddressFamily.all(hasIPv6: true) {
+                    add(to: tun, .egress, Self.originals(of: part, family), .consume)
+                }
+            }
+        }
+        return filters
     }
 
     private static let destinationSuffixOffset: Int = 2

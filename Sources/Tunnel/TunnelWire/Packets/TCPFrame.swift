@@ -2,6 +2,9 @@ import NIOCore
 
 /// The headers of an Ethernet frame with one or more TCP segments. Offsets count from the frame's start.
 package struct TCPFrame {
+    /// About as many as a device's queue would take.
+    private static let partLimit: Int = 512
+
     package private(set) var offload: OffloadHeader
     package let ethernet: EthernetHeader
     let ip: IPHeader
@@ -12,6 +15,7 @@ package struct TCPFrame {
     package var headerLength: Int { self.tcpOffset + self.tcp.headerLength }
     var length: Int { EthernetHeader.length + self.ip.totalLength }
     var hasSegments: Bool { self.offload.segmentation != .none }
+    var hasTinySegments: Bool { self.hasSegments && self.offload.segmentSize < Limits.smallestSegment }
     var opensConnection: Bool { self.tcp.flags.contains(.syn) }
     var flow: UInt32 { Packet.flow(of: self.ip, ports: self.tcp.ports) }
     /// It differs between the frames of a connection.
@@ -51,12 +55,14 @@ package struct TCPFrame {
         return true
     }
 
-    /// Copies a frame of several segments into two, each after `headroom` bytes and its `OffloadHeader`.
-    package func halves(of frame: UnsafeRawBufferPointer, headroom: Int) -> [ByteBuffer] {
+    /// Copies a frame of several segments into two, or into single segments if no PACKET may hold them together. Each copy follows
+    /// `headroom` bytes and its `OffloadHeader`.
+    package func parts(of frame: UnsafeRawBufferPointer, headroom: Int) -> [ByteBuffer] {
         let size: Int = self.offload.segmentSize
-        guard self.hasSegments, self.dataLength > size else { return [] }
-        let middle: Int = max(1, self.dataLength / size / 2) * size
-        return [0..<middle, middle..<self.dataLength].map { data in
+        guard self.hasSegments else { return [] }
+        let step: Int = self.hasTinySegments ? size : (self.dataLength / size / 2 + 1) * size
+        return stride(from: 0, to: self.dataLength, by: step).prefix(Self.partLimit).map { start in
+            let data: Range<Int> = start..<min(start + step, self.dataLength)
             var copy = ByteBuffer(repeating: 0, count: headroom + OffloadHeader.length)
             copy.writeBytes(UnsafeRawBufferPointer(rebasing: frame[..<self.headerLength]))
             copy.writeBytes(

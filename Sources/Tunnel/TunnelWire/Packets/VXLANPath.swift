@@ -3,7 +3,8 @@ package struct VXLANPath: Sendable, Equatable {
     package enum Wrapping: Equatable {
         /// A PACKET's payload begins at this offset.
         case payload(from: Int)
-        case tooLong
+        /// No PACKET can hold it; see `TCPFrame.parts`.
+        case needsParts
         case damaged
     }
 
@@ -38,9 +39,9 @@ package struct VXLANPath: Sendable, Equatable {
     /// Writes the outer headers in front of a frame.
     /// - Parameter bytes: `headroom`, an `OffloadHeader` and the frame.
     package func wrap(_ parsed: TCPFrame, in bytes: UnsafeMutableRawBufferPointer) -> Wrapping {
-        let overhead: Int = self.ipHeaderLength + UDPHeader.length + Self.headerLength
+        let overhead: Int = self.overhead
         let start: Int = Self.headroom - overhead
-        guard bytes.count - start <= Limits.framePayload else { return .tooLong }
+        guard bytes.count - start <= Limits.framePayload, !parsed.hasTinySegments else { return .needsParts }
         let ip = UnsafeMutableRawBufferPointer(rebasing: bytes[(start + OffloadHeader.length)...])
         var frame: TCPFrame = parsed
         if let mtu, !frame.limitSegments(to: mtu - overhead, in: .init(rebasing: ip[overhead...])) { return .damaged }
@@ -62,6 +63,9 @@ package struct VXLANPath: Sendable, Equatable {
         offload.write(to: bytes, at: start)
         return .payload(from: start)
     }
+
+    /// The length of the outer headers.
+    package var overhead: Int { self.ipHeaderLength + UDPHeader.length + Self.headerLength }
 
     private var ipHeaderLength: Int { if case .ipv6 = self.remote { IPv6Header.length } else { IPv4Header.length } }
 
