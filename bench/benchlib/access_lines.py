@@ -22,7 +22,8 @@ TRACES: Path = Path(__file__).resolve().parents[2] / ".build-tools/mahimahi/usr/
 """Recorded by Winstein, Sivaraman and Balakrishnan with the method of "Stochastic Forecasts Achieve High Throughput and Low
 Delay over Cellular Networks" (NSDI 2013), and published with Mahimahi."""
 SIDES: tuple[str, ...] = (PLAIN, WIREGUARD, OURS)
-PORTS: dict[str, int] = {"down": 5201, "up": 5202, "neighbour": 5203}
+PORTS: dict[str, int] = {"down": 30011, "up": 30012, "neighbour": 30013}
+"""NodePorts, which workers may reach."""
 NEIGHBOURS_SERVER: str = "10.77.0.3"
 """At the far end, but no address of the controller, so that no tunnel carries it."""
 PROBES_PER_SECOND: int = 25

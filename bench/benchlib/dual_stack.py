@@ -9,7 +9,7 @@ from . import cable
 from .loopback import GB
 from .measure import Figure, Measure, Site, Stage
 from .overlay import wait_for_pod
-from .packet_tunnels import Host, Tunnel, start_gotunnel
+from .packet_tunnels import BACKEND_PORT, Host, Tunnel, start_gotunnel
 
 IPV4, IPV6 = "IPv4", "IPv6"
 VERSIONS: dict[str, tuple[int, int]] = {IPV4: (4, 4), "IPv6 in IPv4": (4, 6), IPV6: (6, 6)}
@@ -27,7 +27,7 @@ def _start_sides(site: Site) -> dict[str, Side]:
     network = cable.lay_lan(site, 3)
     tunnel = start_gotunnel(site, network, cluster="cluster_cidrs: [10.244.0.0/16, 'fd00:244::/56']")
     workers, sides = network.names[1:], {}
-    site.children.start("iperf3", [*network.hosts[2], "iperf3", "--server"])
+    site.children.start("iperf3", [*network.hosts[2], "iperf3", "--server", "--port", BACKEND_PORT])
     for number, (side, (outer, inner)) in enumerate(VERSIONS.items()):
         prefix, length = (f"10.244.{number}.", "24") if inner == 4 else (f"fd00:244:{number}::", "64 nodad")
         ends = [network.node(name, outer) for name in workers]
@@ -48,7 +48,7 @@ def _start_sides(site: Site) -> dict[str, Side]:
 
 def _upload(side: Side, seconds: float) -> dict[str, float]:
     before = side.tunnel.cpu_seconds()
-    command = ["iperf3", "--client", side.pod, "--time", str(max(1, round(seconds))), "--json"]
+    command = ["iperf3", "--client", side.pod, "--port", str(BACKEND_PORT), "--time", str(max(1, round(seconds))), "--json"]
     received = json.loads(output_of([*side.sender, *command]))["end"]["sum_received"]
     spent = side.tunnel.cpu_seconds() - before
     return {"dualstack_mbit": received["bits_per_second"] / 1e6, "dualstack_cpu": spent / (received["bytes"] / GB)}
