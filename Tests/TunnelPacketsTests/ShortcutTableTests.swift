@@ -81,7 +81,7 @@ import TunnelWire
 
     @Test(
         arguments: [false, true],
-        [(0, 1_000), (999, 1_000), (999, nil), (2_501, 1_000), (65_495, 1_364), (700, 48)] as [(Int, Int?)])
+        [(0, 1_000), (999, 1_000), (999, nil), (2_501, 1_000), (65_495, 1_364), (700, 48), (65_470, 32_735)] as [(Int, Int?)])
     func eachSegmentHasItsDataAndRightChecksums(isIPv6: Bool, sample: (data: Int, size: Int?)) throws {
         let frame = self.frame(data: sample.data, segmentSize: sample.size)
         let segments = self.onTheWire(self.wrap(frame, by: try self.table(isNear: true, isIPv6: isIPv6)))

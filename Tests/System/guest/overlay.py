@@ -16,7 +16,8 @@ from tunnelkit.commands import run
 SIZE = 1 << 20
 MTU = 1_500
 """No packet that is written singly is longer."""
-_UPLOAD_PORT, _DOWNLOAD_PORT = 5001, 5002
+_UPLOAD_PORT, _DOWNLOAD_PORT = 30011, 30012
+"""NodePorts, which the filter admits inside an overlay too."""
 _ERRORS = "IpInHdrErrors IpExtInCsumErrors UdpInCsumErrors TcpInCsumErrors Ip6InHdrErrors Udp6InCsumErrors"
 _numbers = itertools.count(1)
 

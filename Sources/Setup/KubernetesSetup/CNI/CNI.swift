@@ -49,7 +49,7 @@ struct CNI: Equatable {
     }
 
     static func slowIPIP(_ name: String, remedy: String) -> String {
-        "\(name) uses IPIP, which works but has no offload. From Linux 6.2, VXLAN is several times faster between workers and "
+        "\(name) uses IPIP, which works but has no offload. VXLAN is several times faster between workers and "
             + "other Nodes. To switch, \(remedy)."
     }
 

@@ -60,7 +60,8 @@ package struct TCPFrame {
     package func parts(of frame: UnsafeRawBufferPointer, headroom: Int) -> [ByteBuffer] {
         let size: Int = self.offload.segmentSize
         guard self.hasSegments else { return [] }
-        let step: Int = self.hasTinySegments ? size : (self.dataLength / size / 2 + 1) * size
+        let half: Int = ((self.dataLength - 1) / size / 2 + 1) * size
+        let step: Int = self.hasTinySegments ? size : half
         return stride(from: 0, to: self.dataLength, by: step).prefix(Self.partLimit).map { start in
             let data: Range<Int> = start..<min(start + step, self.dataLength)
             var copy = ByteBuffer(repeating: 0, count: headroom + OffloadHeader.length)
