@@ -40,7 +40,8 @@ def add_vxlan(site: Site, hosts: Sequence[Host], tunnel: Tunnel, number: int = 0
     macs = [f"02:00:00:00:0{number}:0{index}" for index in range(len(hosts))]
     for host, address, device, pod, mac in zip(hosts, tunnel.addresses, tunnel.devices, pods, macs, strict=True):
         commands = [
-            f"ip link add {name} address {mac} up type vxlan id {number + 1} local {address} dev {device} dstport 8472 nolearning",
+            f"ip link add {name} address {mac} up type vxlan id {number + 1} local {address} dev {device} "
+            "dstport 8472 nolearning",
             f"ip address add {pod}/32 dev {name}",
             f"ip route add 10.244.{number}.0/24 dev {name} congctl {site.congestion_control}"]
         for other in range(len(hosts)):

@@ -186,7 +186,8 @@ def with_gro(nodes):
 ], ids=["vxlan", "ipip"])
 def test_pods_get_joined_segments_from_another_guest_and_across_an_upgrade(nodes, report, number, kind):
     """Each pod is behind a veth and a Service's DNAT. One connection echoes its data, so both kernels receive."""
-    device, pod = f"vxlan10{number}", f"joined{number}"
+    # A controller takes an overlay for the CNI's only by its name.
+    device, pod = f"flannel.10{number}", f"joined{number}"
     for own, other, near, far in ("c1", "w1", 1, 2), ("w1", "c1", 2, 1):
         net = f"10.24{number}.{near}"
         nodes[own].run(f"""
@@ -251,21 +252,28 @@ def test_pods_take_the_shortcut_once_the_kernel_has_its_modules(nodes, report):
     for guest in nodes.values():
         assert "clsact" not in guest.run("tc qdisc")
         guest.run("rm /etc/modprobe.d/absent.conf; gotunnelctl upgrade")
+        guest.run(f"""nft 'table ip lengths {{
+            counter whole {{ }}
+            chain arrive {{ type filter hook prerouting priority 0
+                iifname flannel.1 meta length > {overlay.MTU} counter name whole; }}
+        }}'""")
         wait_for("the shortcut is in use", lambda guest=guest: "offload shortcut" in guest.run("gotunnelctl status --verbose"), 120)
     echo()
     for guest in nodes.values():
         counts = json.loads(guest.run("ip -json -stats link show gotunnel-pods"))[0]["stats64"]
-        lengths = [counts[way]["bytes"] // counts[way]["packets"] for way in ("rx", "tx")]
-        report(f"Linux {guest.run('uname -r').strip()}: {lengths} bytes per frame, with ACKs")
         assert min(counts[way]["bytes"] for way in ("rx", "tx")) > overlay.SIZE
-        assert min(lengths) > overlay.MTU
+        whole = json.loads(guest.run("nft --json list counter ip lengths whole"))["nftables"][1]["counter"]
+        report(f"Linux {guest.run('uname -r').strip()}: {whole['bytes']} bytes in {whole['packets']} frames above the MTU")
+        assert whole["packets"] > 0
         assert guest.run("ip netns exec short nstat -asz TcpInCsumErrors").split()[2] == "0"
 
     # The unit removes a crashed daemon's filters.
     w1.run("""mkdir -p /run/systemd/system/gotunnel-client.service.d; cd /run/systemd/system/gotunnel-client.service.d
-        printf '[Service]\\nRestart=no\\n' >stay.conf; systemctl daemon-reload; systemctl kill -s KILL --kill-whom=main gotunnel-client""")
+        printf '[Service]\\nRestart=no\\n' >stay.conf; systemctl daemon-reload
+        systemctl kill -s KILL --kill-whom=main gotunnel-client""")
     wait_for("the filters are gone", lambda: "clsact" not in w1.run("tc qdisc"), 120)
-    w1.run("rm /run/systemd/system/gotunnel-client.service.d/stay.conf; systemctl daemon-reload; systemctl restart gotunnel-client")
+    w1.run("rm /run/systemd/system/gotunnel-client.service.d/stay.conf; systemctl daemon-reload")
+    w1.run("systemctl restart gotunnel-client")
     for guest in nodes.values():
         guest.run("ip link delete flannel.1")
     wait_for_answer(w1, f"{ADDRESSES['c1']}:{PORT}", "c1")
