@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 from tunnelkit import commands
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import CLOSED_PORT, KUBELET_PORT, ask, connect, has_route, kernel_state, run, transfer_from
+from tunnelkit.hosts import CLOSED_PORT, KUBELET_PORT, ask, connect, has_route, kernel_state, ruleset, run, transfer_from
 from tunnelkit.processes import anonymous_memory_bytes
 
 from support import ROOT
@@ -138,6 +138,9 @@ def slow_down_a_replacement(hosts, *defines, cause="nft add rule inet gotunnel_n
         hosts.start(host)
     hosts.wait_for_path("c1", "w1")
     hosts.wait("c1 falls back to c2", lambda: has_route("c1", f"via {LAN['c2']}"))
+    # A replacement for one of the other machines' arrival must not take the pause.
+    hosts.wait_for_links("w1", len(SERVERS))
+    assert "gotunnel_nodes" in ruleset("c1")
     trigger.touch()
     run("c1", cause)
     return trigger
