@@ -32,7 +32,7 @@ package struct TrafficFilter: Sendable, Equatable {
         case consume
     }
 
-    /// It tells these filters from other programs'.
+    /// The priority tells these filters from other programs'.
     static let priority: UInt32 = 0x6774
 
     package let place: Place

@@ -8,7 +8,7 @@ enum ReadFormat {
     case frames(ShortcutTable)
 
     enum Payload {
-        /// It begins at this offset.
+        /// The payload begins at this offset.
         case inPlace(from: Int)
         case copies([ByteBuffer])
         case malformed

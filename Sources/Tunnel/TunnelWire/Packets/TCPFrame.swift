@@ -18,7 +18,7 @@ package struct TCPFrame {
     var hasTinySegments: Bool { self.hasSegments && self.offload.segmentSize < Limits.smallestSegment }
     var opensConnection: Bool { self.tcp.flags.contains(.syn) }
     var flow: UInt32 { Packet.flow(of: self.ip, ports: self.tcp.ports) }
-    /// It differs between the frames of a connection.
+    /// A hash that differs between the frames of a connection.
     var digest: UInt16 { UInt16(truncatingIfNeeded: ((self.tcp.sequence ^ self.flow) &* 0x9E37_79B9) >> 16) }
     private var dataLength: Int { self.length - self.headerLength }
 
