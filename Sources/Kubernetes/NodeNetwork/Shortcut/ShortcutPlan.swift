@@ -27,8 +27,6 @@ struct ShortcutPlan: Sendable, Equatable {
 
     var isEmpty: Bool { self.overlays.isEmpty }
 
-    init() {}
-
     /// - Parameters:
     ///   - families: those that work.
     ///   - mtu: of the TUN device.
