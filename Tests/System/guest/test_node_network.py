@@ -257,7 +257,8 @@ def test_pods_take_the_shortcut_once_the_kernel_has_its_modules(nodes, report):
             chain arrive {{ type filter hook prerouting priority 0
                 iifname flannel.1 meta length > {overlay.MTU} counter name whole; }}
         }}'""")
-        wait_for("the shortcut is in use", lambda guest=guest: "offload shortcut" in guest.run("gotunnelctl status --verbose"), 120)
+        wait_for(
+            "the shortcut is in use", lambda guest=guest: "offload shortcut" in guest.run("gotunnelctl status --verbose"), 120)
     echo()
     for guest in nodes.values():
         counts = json.loads(guest.run("ip -json -stats link show gotunnel-pods"))[0]["stats64"]
