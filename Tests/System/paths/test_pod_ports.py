@@ -70,14 +70,18 @@ def test_a_host_network_pod_is_reached_while_it_listens(world, host):
     def answers(address, port):
         return [ask("w1", address, port, kind, timeout=1) for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM)]
 
+    def listed():
+        return [row["destination"] for row in world[host].routes() if row["via"] == "host-network pod"]
+
     address = world[host].node_address()
     serve(host, SSH_PORT)
     with (host_network_pod(world, host, ETCD_PORT), host_network_pod(world, host, 2479, is_static=True),
           host_network_pod(world, host, 7946), world.cut(host, "198.51.100.11", 7946)):
         wait_for("w1 reaches the pod through the tunnel", lambda: answers(world.node(host), 7946) == ["pod", "pod"])
         assert [ask("w1", address, port) for port in (SSH_PORT, ETCD_PORT, 2479)] == [REFUSED] * 3
-        listed = [row["destination"] for row in world[host].routes() if row["via"] == "host-network pod"]
-        assert listed == ["7946/tcp", "7946/udp"]
+        # The daemon reports a state once the kernel has all of it, and the filter comes first.
+        wait_for("routes lists the ports", listed)
+        assert listed() == ["7946/tcp", "7946/udp"]
     serve(host, 7946)
     wait_for("a service of the machine at that port is closed", lambda: answers(address, 7946) == [REFUSED, REFUSED])
 
