@@ -29,6 +29,9 @@ let sizeOptimised: Set = [
     "Recovery", "ServerFiles", "Settings", "StateFiles", "Systemd", "gotunnelctl",
 ]
 
+/// Unoptimised, encoding nftables' rules took a quarter of the system tests' CPU time.
+let optimisedForTests: Set = ["Netlink"]
+
 let fastLinker = "-use-ld=lld"
 
 /// From scripts/build, one on each line. On its command line, they would also apply to the plugins of the dependencies.
@@ -36,6 +39,7 @@ let linkOptions = Context.environment["GOTUNNEL_LINK_OPTIONS", default: ""].spli
 
 func settings(of name: String) -> [SwiftSetting] {
     strict + (sizeOptimised.contains(name) ? [.unsafeFlags(["-Osize"], .when(configuration: .release))] : [])
+        + (optimisedForTests.contains(name) ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : [])
 }
 
 /// The modules that come from each package, so that a target can list what it imports by name.

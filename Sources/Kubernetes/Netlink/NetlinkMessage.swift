@@ -20,8 +20,9 @@ package struct NetlinkMessage {
         let body = self.header + self.attributes.flatMap(\.bytes)
         let length = UInt32(Self.headerLength + body.count)
         let flags = UInt16(self.flags | NLM_F_REQUEST)
-        let fields: [[UInt8]] = [.host(length), .host(self.type), .host(flags), .host(UInt32(sequence)), .host(UInt32(0)), body]
-        return Array(fields.joined())
+        let header = nlmsghdr(
+            nlmsg_len: length, nlmsg_type: self.type, nlmsg_flags: flags, nlmsg_seq: UInt32(sequence), nlmsg_pid: 0)
+        return withUnsafeBytes(of: header) { [UInt8]($0) } + body
     }
 }
 
@@ -30,8 +31,8 @@ package struct NetlinkAttribute: Equatable, Sendable {
     package let bytes: [UInt8]
 
     package init(_ type: Int, _ payload: [UInt8]) {
-        let fields: [[UInt8]] = [.host(UInt16(4 + payload.count)), .host(UInt16(type)), payload.padded]
-        self.bytes = Array(fields.joined())
+        let header = nlattr(nla_len: UInt16(4 + payload.count), nla_type: UInt16(type))
+        self.bytes = withUnsafeBytes(of: header) { [UInt8]($0) } + payload.padded
     }
 
     package init(_ type: some RawRepresentable<UInt32>, _ payload: [UInt8]) { self.init(Int(type.rawValue), payload) }
