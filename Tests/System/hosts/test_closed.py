@@ -15,6 +15,7 @@ from tunnelkit.hosts import (
     assert_saved_ruleset_loads,
     connect,
     count_packets,
+    counting,
     ruleset,
     run,
     serve,
@@ -42,24 +43,6 @@ def rent_a_controller(world):
     world.init("c1")
     world.join("w1")
     world.wait_until_connected("w1", "c1")
-
-
-def start_flannel(world, *names):
-    """Each Node gets the pod NAME-pod at 10.42.N.5, where N is its place among the names."""
-    members = []
-    for number, name in enumerate(names):
-        address = world.node(name)
-        device = run(name, f"ip -brief address show to {address}").split()[0].partition("@")[0]
-        members.append(flannel.Member(name, f"10.42.{number}", device, address, address))
-        world.pod(f"{name}-pod", f"10.42.{number}.5", name)
-        nft(world, name, """table ip flannel { chain out { type nat hook postrouting priority 100
-            ip saddr 10.42.0.0/16 ip daddr != 10.42.0.0/16 masquerade; }; }""")
-    for member in members:
-        flannel.start(member, [other for other in members if other is not member])
-    for number, name in enumerate(names):
-        path, pod = (f"{names[0]}-pod", f"10.42.{number}.5"), f"{name}-pod"
-        wait_for("the overlay works", lambda path=path, pod=pod: answers(*path) == pod)
-    return members
 
 
 def answers(place, address, port=TRANSFER_PORT, timeout=1):
@@ -99,7 +82,7 @@ def test_every_port_of_a_public_node_is_in_the_tunnel_but_those_of_its_programs(
         world.put_node("n1", N1)
         world.join("n1", "--node-ip", N1)
         world.wait_until_connected("w1", "n1")
-    start_flannel(world, node, "w1")
+    flannel.start_with_pods(world, node, "w1")
     world.pod("container", "172.30.32.2", "w1", bridge="hassio")
     add_host_port(world, node, "10.42.0.5")
     address, in_the_tunnel = world.node(node), f"{node}-pod {world.node('w1')}"
@@ -113,12 +96,28 @@ def test_every_port_of_a_public_node_is_in_the_tunnel_but_those_of_its_programs(
 
 def test_a_pod_sends_nothing_in_the_clear_to_a_node_without_gotunnel_and_the_machine_keeps_its_way(world):
     rent_a_controller(world)
-    start_flannel(world, "c1", "w1")
+    flannel.start_with_pods(world, "c1", "w1")
     world.host("n1", N1)
     serve("n1", HOST_PORT)
     world.put_node("n1", N1)
     wait_for("the filter refuses the pod", lambda: answers("w1-pod", N1, HOST_PORT) == "ConnectionRefusedError")
     assert ask("w1", N1, HOST_PORT) == f"n1 {HOME}"
+
+
+@pytest.mark.parametrize("local", ["0.0.0.0", "10.0.0.50"])
+def test_an_overlay_from_any_address_to_a_controller_that_is_the_gateway_is_in_the_tunnel(world, local):
+    world.host("c1", "10.0.0.11")
+    world.host("w1", "10.0.0.50", gateway=11)
+    world.init("c1")
+    world.join("w1")
+    controller, worker = flannel.start_with_pods(world, "c1", "w1")
+    run("w1", f"ip link delete {flannel.DEVICE}",
+        f"ip link add {flannel.DEVICE} up address {worker.mac} type vxlan id 1 local {local} dstport {flannel.PORT} nolearning",
+        f"ip address add {worker.address}/32 dev {flannel.DEVICE}")
+    with counting("c1", "prerouting", f"iifname eth0 udp dport {flannel.PORT}") as in_the_clear:
+        flannel.add_peer(worker, controller)
+        wait_for("the overlay works", lambda: answers("w1-pod", "10.42.0.5") == "c1-pod")
+        assert in_the_clear() == 0
 
 
 @pytest.mark.parametrize("holder", ["router", "c1"])
@@ -141,7 +140,7 @@ def test_a_worker_and_its_pods_keep_a_controllers_program_at_its_external_ip(wor
         world.machine("c1", "server").set_up(
             "init", "--kubeconfig", world.directory / "admin.yaml", "--advertise", C1, "--peer-address", internal, "--yes")
         world.join("w1")
-        start_flannel(world, "c1", "w1")
+        flannel.start_with_pods(world, "c1", "w1")
         wait_for("its other ports are in the tunnel", lambda: answers("w1-pod", C1) == "c1")
         assert ask("w1-pod", C1, TRANSFER_PORT) == f"c1 {world.node('w1')}"
         for place in "w1", "w1-pod":
@@ -231,7 +230,7 @@ def test_the_overlay_leads_a_worker_to_pods_and_admitted_ports_only(world):
     world.join("w2")
     world.cable("eth1", c1="10.0.0.11", nas="10.0.0.50")
     serve("nas", TRANSFER_PORT)
-    start_flannel(world, "c1", "w1", "w2")
+    flannel.start_with_pods(world, "c1", "w1", "w2")
     # wg-quick's rule, which replaces a packet's mark.
     nft(world, "c1", """table ip wg { chain in { type filter hook prerouting priority -150
         meta l4proto udp meta mark set ct mark; }; }""")
@@ -252,7 +251,7 @@ def test_a_forged_inner_source_earns_no_replies(world):
     rent_a_controller(world)
     world.cable("eth1", c1="10.0.0.11", nas="10.0.0.50")
     run("c1", "sysctl -w net.ipv4.conf.all.rp_filter=2")
-    c1, _ = start_flannel(world, "c1", "w1")
+    c1, _ = flannel.start_with_pods(world, "c1", "w1")
     world.host("stranger", "192.0.2.66")
     opened = count_packets("c1-pod", "prerouting", f"udp dport {PORT}")
     for sender, victim, place in ("w1", "10.0.0.50", "nas"), ("stranger", "10.42.1.5", "w1-pod"):
@@ -270,7 +269,7 @@ def test_a_forged_inner_source_earns_no_replies(world):
 def test_a_stranger_at_a_controllers_overlay_port_reaches_no_worker(world):
     rent_a_controller(world)
     run("c1", "sysctl -w net.ipv4.conf.all.rp_filter=2")
-    c1, _ = start_flannel(world, "c1", "w1")
+    c1, _ = flannel.start_with_pods(world, "c1", "w1")
     world.host("stranger", "192.0.2.66")
     run("stranger", f"ip link add vx up type vxlan id 1 remote {C1} dstport {flannel.PORT}",
         f"ip neighbour add 10.42.0.0 lladdr {c1.mac} dev vx",
@@ -286,7 +285,7 @@ def test_a_stranger_at_a_controllers_overlay_port_reaches_no_worker(world):
 
 def test_a_neighbour_reaches_published_services_and_no_cluster_ip(world):
     rent_a_controller(world)
-    start_flannel(world, "c1", "w1")
+    flannel.start_with_pods(world, "c1", "w1")
     put_service(world, "db", "10.96.0.25")
     nft(world, "w1", """table ip proxy {
         chain in { type nat hook prerouting priority -100; ip daddr { 10.96.0.25, 192.168.1.240 } dnat to 10.42.0.5; }
@@ -302,7 +301,7 @@ def test_a_neighbour_reaches_published_services_and_no_cluster_ip(world):
 
 def test_nothing_for_a_cluster_ip_reaches_the_provider_while_kube_proxy_has_no_rule(world):
     rent_a_controller(world)
-    start_flannel(world, "c1", "w1")
+    flannel.start_with_pods(world, "c1", "w1")
     put_service(world, "dns", "10.96.0.10")
     put_service(world, "db", "10.103.4.4")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
@@ -381,7 +380,7 @@ def test_the_machine_calls_a_service_from_the_address_that_it_always_had(world):
 
 def test_a_service_without_endpoints_refuses_a_pod_at_once(world):
     rent_a_controller(world)
-    start_flannel(world, "c1", "w1")
+    flannel.start_with_pods(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
     put_service(world, "db", "10.96.0.25")
     wait_for("w1 knows the range", lambda: "unserved" in run("w1", "nft list ruleset"))
@@ -391,7 +390,7 @@ def test_a_service_without_endpoints_refuses_a_pod_at_once(world):
 
 def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
     rent_a_controller(world)
-    start_flannel(world, "c1", "w1")
+    flannel.start_with_pods(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
     world.cable("eth1", w1="10.100.0.11", nas="10.100.0.50")
     world.host("printer", "10.101.77.5", "home")
@@ -414,7 +413,7 @@ def test_a_site_that_lies_among_the_cluster_ips_is_not_cut_off(world):
 
 def test_a_site_above_all_cluster_ips_keeps_its_other_subnets(world):
     rent_a_controller(world)
-    start_flannel(world, "c1", "w1")
+    flannel.start_with_pods(world, "c1", "w1")
     world.put(kubeapi.NODES, kubeapi.node("w1", world.node("w1")) | {"spec": {"podCIDRs": ["10.42.1.0/24"]}})
     run("w1", "ip address add 10.110.1.10/24 dev eth0")
     world.host("printer", "10.101.77.5", "home")

@@ -96,9 +96,13 @@ struct RuleList {
 
     /// A CNI may send from another address than the node address.
     private var overlays: [RoutingRule] {
-        self.inUse(self.tables.allPorts, self.tables.admittedPorts).flatMap {
-            self.rules($0, for: AdmittedTraffic.overlays, from: .machine)
+        let toRouters: [RoutingRule] = self.list.ranges(.routers).flatMap {
+            self.rules(.lookUp(table: self.tables.listedPorts), for: AdmittedTraffic.overlays, to: $0, from: .machine)
         }
+        return toRouters
+            + self.inUse(self.tables.allPorts, self.tables.admittedPorts).flatMap {
+                self.rules($0, for: AdmittedTraffic.overlays, from: .machine)
+            }
     }
 
     /// The routes have the default route's source, so a program's connection to a Service is as it would be without them. The same

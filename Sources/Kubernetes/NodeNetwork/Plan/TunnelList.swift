@@ -14,7 +14,7 @@ struct TunnelList: Sendable {
         /// Further ports that only some Nodes admit.
         case someNodes
         /// Nodes whose InternalIP is also the address of one of this machine's gateways, such as 192.168.1.1. The gateway must
-        /// stay reachable, so only packets whose source is already the node address enter the device.
+        /// stay reachable, so only overlays enter the device, and packets whose source is already the node address.
         case routers
         /// What a worker on trial reaches from its node address, and from no other.
         case trial
@@ -138,7 +138,7 @@ struct TunnelList: Sendable {
         return [
             entry(.wholeNodes, ways.whole, .only(Self.carriedTransports(plan.family).map { Traffic($0) })),
             entry(.allNodes, nodes, .only(AdmittedTraffic.usual + Traffic.of(plan.assignment.clusterPorts))),
-            entry(.routers, routers, .only([])),
+            entry(.routers, routers, .only(AdmittedTraffic.overlays)),
         ] + particular.sorted { CIDR.precedes($0.ranges[0], $1.ranges[0]) }
     }
 
