@@ -10,6 +10,16 @@ import Testing
 
     private func lanEntry() throws -> TunnelList.Entry { try #require(self.machine.list.entries.first { $0.lanHost != nil }) }
 
+    @Test mutating func onlyTheCNIsOverlayToANodeAtTheGatewaysAddressEntersTheTunnel() throws {
+        self.machine.assignment.nonWorkers += [ip("192.168.1.1")]
+        self.machine.assignment.announced = [ip("203.0.113.11"): ip("192.168.1.1")]
+        self.machine.addVXLAN("flannel.1", port: 8_473)
+        self.machine.addVXLAN("iot", port: 6_081)
+        let entry = try #require(self.machine.list.entries.first { $0.reason == .routers })
+        #expect(entry.traffic.compactMap(\.ports?.lowerBound) == [8_472, 4_789, 8_473])
+        #expect(self.machine.list.announced == self.machine.assignment.announced)
+    }
+
     @Test mutating func aWorkerNeverSteersItsOwnAddressOrGateway() {
         self.machine.assignment.nonWorkers += ["192.168.1.1", "192.168.1.10", "192.168.1.77"].map(ip)
         #expect(self.machine.list.ranges(.allNodes) == ["10.0.0.11", "192.168.1.77"].map(cidr))

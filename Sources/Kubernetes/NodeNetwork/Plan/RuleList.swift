@@ -97,7 +97,7 @@ struct RuleList {
     /// A CNI may send from another address than the node address.
     private var overlays: [RoutingRule] {
         let toRouters: [RoutingRule] = self.list.ranges(.routers).flatMap {
-            self.rules(.lookUp(table: self.tables.listedPorts), for: AdmittedTraffic.overlays, to: $0, from: .machine)
+            self.rules(.lookUp(table: self.tables.listedPorts), for: self.plan.possibleOverlayTraffic, to: $0, from: .machine)
         }
         return toRouters
             + self.inUse(self.tables.allPorts, self.tables.admittedPorts).flatMap {

@@ -90,10 +90,17 @@ struct TunnelList: Sendable {
         if plan.input.isWorker { entries += Self.nodes(of: plan, self.ways) + Self.lanHosts(of: plan) }
         self.entries = entries.filter { !$0.ranges.isEmpty || !$0.keptRanges.isEmpty }
         self.exemptions = plan.input.isWorker ? Self.exemptions(from: entries, plan) : []
-        let carried = RangeSet(entries.filter { $0.reason == .nodeCIDR || $0.reason == .allNodes }.flatMap(\.ranges))
+        let carried: RangeSet = Self.nodeAddresses(in: entries)
         self.announced = plan.assignment.announced.filter { announced, node in
             carried.contains(node) && node != plan.assignment.address && !plan.facts.networks.has(announced)
         }
+    }
+
+    /// The Nodes to which an overlay's packets take the tunnel.
+    var carriedNodes: RangeSet { Self.nodeAddresses(in: self.entries) }
+
+    private static func nodeAddresses(in entries: [Entry]) -> RangeSet {
+        RangeSet(entries.filter { [.nodeCIDR, .allNodes, .routers].contains($0.reason) }.flatMap(\.ranges))
     }
 
     var exemptEndpoints: [HostPort] {
@@ -138,7 +145,7 @@ struct TunnelList: Sendable {
         return [
             entry(.wholeNodes, ways.whole, .only(Self.carriedTransports(plan.family).map { Traffic($0) })),
             entry(.allNodes, nodes, .only(AdmittedTraffic.usual + Traffic.of(plan.assignment.clusterPorts))),
-            entry(.routers, routers, .only(AdmittedTraffic.overlays)),
+            entry(.routers, routers, .only(plan.possibleOverlayTraffic)),
         ] + particular.sorted { CIDR.precedes($0.ranges[0], $1.ranges[0]) }
     }
 

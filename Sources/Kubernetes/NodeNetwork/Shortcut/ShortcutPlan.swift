@@ -57,9 +57,8 @@ struct ShortcutPlan: Sendable, Equatable {
         private let nonWorkers: Set<IPAddress>
 
         init(_ family: KernelState.Family) {
-            let reasons: [TunnelList.Reason] = [.nodeCIDR, .allNodes, .routers]
             self.family = family
-            self.carried = RangeSet(reasons.flatMap(family.list.ranges))
+            self.carried = family.list.carriedNodes
             self.nonWorkers = Set(family.plan.machines)
         }
 
