@@ -106,7 +106,8 @@ def _controller_state(host):
         f"{file} {hashlib.sha256(file.read_bytes()).hexdigest()[:12]}"
         for overlay in ("etc", "usr", "opt")
         for file in (DIRECTORY / host / overlay).rglob("*")
-        if file.is_file()
+        # Calico writes this one whenever it has started.
+        if file.is_file() and file.name != "calico-kubeconfig"
     }
     for daemon in ("kube-apiserver", "kubelet", "containerd"):
         state.add(f"{daemon} on {host}: pid {run(host, 'busybox', 'pidof', daemon).strip()}")

@@ -1,5 +1,6 @@
 """What only a real CNI shows: eBPF may bypass netfilter and so interception, and NetworkPolicies are enforced."""
 
+import json
 import time
 
 import pytest
@@ -9,7 +10,7 @@ from labkit.probes import Probe
 
 from .faults import silent_cut
 from .health import wait_until_settled
-from .labs import CALICO_NODE, CILIUM, CILIUM_EBPF, KUBE_ROUTER, REAL_CNIS, Stage
+from .labs import CALICO_NODE, CILIUM, CILIUM_EBPF, FLANNELD, KUBE_ROUTER, REAL_CNIS, Stage
 from .node_network import complaints_about_all_nodes
 
 pytestmark = pytest.mark.labs(*REAL_CNIS)
@@ -23,6 +24,19 @@ def _status(url, pod=POD):
 
 def test_doctor_finds_nothing_on_any_node():
     assert complaints_about_all_nodes() == []
+
+
+@pytest.mark.labs(FLANNELD, CALICO_NODE, KUBE_ROUTER)
+@pytest.mark.parametrize("node", ["c2", "w2", "w3", "w4", "n1"])
+def test_pods_take_the_shortcut(node):
+    def frames():
+        devices = [json.loads(run(host, "ip", "-json", "-stats", "link", "show", "gotunnel-pods"))[0] for host in ("w1", node)]
+        return [device["stats64"][direction]["packets"] for device in devices for direction in ("rx", "tx")]
+
+    assert [tunnel.query(host, "status")["process"]["offload"] for host in ("w1", node)] == ["shortcut"] * 2
+    before = frames()
+    assert _status(f"http://{probes.pod_address(Probe(node))}:8080/name") == "200"
+    assert all(now > earlier for now, earlier in zip(frames(), before, strict=True))
 
 
 @pytest.mark.labs(CALICO_NODE, KUBE_ROUTER, CILIUM, CILIUM_EBPF)
