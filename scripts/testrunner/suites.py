@@ -121,6 +121,8 @@ EVERY_RUN = [
         as_root(system("clusters -m 'not long'"), Load.WAITING),
     ]),
     Suite("changes", "no command strands a machine", DEBUG, 1200, [as_root(system("changes -m 'not long'"), Load.WAITING)]),
+    Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
+    Suite("stored", "machines that a release set up", DEBUG, 1200, [as_root(system("stored"), Load.WAITING)]),
     Suite("diagnosis", "one controller's advice mends any machine", DEBUG, 900, [
         as_root(system(f"diagnosis -m 'not long' --ignore Tests/System/{OUTCOMES}"), Load.WAITING),
         as_root(system(OUTCOMES), Load.WAITING, "outcomes"),
@@ -128,9 +130,8 @@ EVERY_RUN = [
     Suite("hosts", "generated machines keep what they had, and leak nothing", DEBUG, 1200, [
         as_root(system("hosts" + "".join(f" --ignore Tests/System/{file}" for file in GENERATED.values())), Load.WAITING),
         as_root(system(GENERATED["hosts"]), Load.WAITING, "generated"),
-        as_root(system(GENERATED["clusters"]), name="clusters"),
+        as_root(system(GENERATED["clusters"] + " -m 'not long'"), name="clusters"),
     ]),
-    Suite("life", "restores, new tokens and outages", DEBUG, 1200, [as_root(system("life -m 'not long'"), Load.WAITING)]),
     Suite("systemd", "services and upgrades in a genuine systemd", DEBUG, 900, [
         short(as_root(f"scripts/test-systemd {WATCHDOG}", Load.WAITING, "watchdog")),
         as_root(f"scripts/test-systemd '{SERVICES}'", Load.WAITING, "services"),
@@ -144,7 +145,6 @@ EVERY_RUN = [
     ]),
     Suite("node", "egress and interception under the units", DEBUG, 600, [as_root(system("node"), Load.WAITING)]),
     Suite("remote", "a sudo user through the tunnel", DEBUG, 900, [as_root(system("remote -m 'not long'"), Load.WAITING)]),
-    Suite("stored", "machines that a release set up", DEBUG, 1200, [as_root(system("stored"), Load.WAITING)]),
     Suite("pods", "the pod network in namespaces, without Kubernetes", DEBUG, 600, [as_root(system("pods"), Load.WAITING)]),
     Suite("everyday", "workers, expose, forward, connect and ping", DEBUG, 600, [Job(system("everyday"), Load.WAITING)]),
     Suite("monitoring", "alerts and Grafana queries in a real Prometheus", DEBUG, 300, [Job(system("monitoring"), Load.WAITING)]),
@@ -180,7 +180,8 @@ ROTATION = [
     Suite("system-long", "the slow tests of the suites in namespaces", DEBUG, 1200, [
         taking(minutes, as_root(system(f"{folder} -m long"), Load.WAITING, folder))
         for folder, minutes in {
-            "paths": 10, "path_choice": 4, "node_network": 2, "remote": 9, "clusters": 2, "changes": 10, "diagnosis": 3}.items()
+            "paths": 10, "path_choice": 4, "node_network": 2, "remote": 9, "clusters": 2, "changes": 10, "diagnosis": 3,
+            "hosts": 6}.items()
     ]),
     Suite("hosts-new", "generated hosts and clusters that no run has had", DEBUG, 1800, [
         taking(5, as_root(with_new_seeds(12, system(GENERATED["hosts"])), name="hosts")),

@@ -1,5 +1,7 @@
 import os
 
+import pytest
+
 # Between them, these have every part on the worker. test_generated.py checks that.
 FAST_SEEDS = (11, 46, 56, 87, 129, 135, 141, 150, 178)
 # These have every part of a cluster. test_clusters.py checks that.
@@ -13,6 +15,8 @@ def _chosen_seeds():
 
 
 def pytest_generate_tests(metafunc):
-    for name, fast in ("seed", FAST_SEEDS), ("cluster_seed", FAST_CLUSTER_SEEDS):
+    # A cluster needs the machine for itself, for two minutes or more.
+    clusters = [FAST_CLUSTER_SEEDS[0], *(pytest.param(seed, marks=pytest.mark.long) for seed in FAST_CLUSTER_SEEDS[1:])]
+    for name, fast in ("seed", FAST_SEEDS), ("cluster_seed", clusters):
         if name in metafunc.fixturenames:
             metafunc.parametrize(name, _chosen_seeds() or fast)

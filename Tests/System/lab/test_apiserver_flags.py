@@ -10,9 +10,9 @@ from labkit.lab import WORKERS, host_path, kubelab, shell, wait_for
 from labkit.probes import Probe
 
 from .health import follow_leases, renewals, wait_until_settled
-from .labs import FLANNEL, QUICK, Stage
+from .labs import FLANNEL, Stage
 
-pytestmark = [pytest.mark.labs(QUICK, FLANNEL), pytest.mark.stage(Stage.DISRUPTIVE)]
+pytestmark = [pytest.mark.labs(FLANNEL), pytest.mark.stage(Stage.DISRUPTIVE)]
 ADDRESS = "10.0.0.11"
 GRACE_PERIOD = 50
 """Seconds after a Node's last lease until it counts as NotReady."""
@@ -56,7 +56,6 @@ def test_the_workers_stay_ready_when_the_apiserver_is_bound_to_its_address(lab, 
     assert "is ready" in shell("c1", "gotunnelctl init")
 
 
-@pytest.mark.labs(FLANNEL)
 def test_doctors_command_takes_the_workers_out_of_the_apiservers_proxy(lab, manifest):
     def remedies():
         checks = json.loads(kubelab("exec", "c1", "gotunnelctl", "doctor", "--json").stdout)["daemons"][0]["checks"]
