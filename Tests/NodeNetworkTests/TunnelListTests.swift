@@ -10,13 +10,13 @@ import Testing
 
     private func lanEntry() throws -> TunnelList.Entry { try #require(self.machine.list.entries.first { $0.lanHost != nil }) }
 
-    @Test mutating func onlyTheCNIsOverlayToANodeAtTheGatewaysAddressEntersTheTunnel() throws {
+    @Test mutating func everyOverlayToANodeAtTheGatewaysAddressEntersTheTunnel() throws {
         self.machine.assignment.nonWorkers += [ip("192.168.1.1")]
         self.machine.assignment.announced = [ip("203.0.113.11"): ip("192.168.1.1")]
         self.machine.addVXLAN("flannel.1", port: 8_473)
-        self.machine.addVXLAN("iot", port: 6_081)
+        self.machine.addVXLAN("iot", port: 8_472)
         let entry = try #require(self.machine.list.entries.first { $0.reason == .routers })
-        #expect(entry.traffic.compactMap(\.ports?.lowerBound) == [8_472, 4_789, 8_473])
+        #expect(entry.traffic.compactMap(\.ports?.lowerBound) == [8_472, 4_789, 6_081, 8_473])
         #expect(self.machine.list.announced == self.machine.assignment.announced)
     }
 

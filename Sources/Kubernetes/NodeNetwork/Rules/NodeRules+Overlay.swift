@@ -109,13 +109,12 @@ extension NodePlan {
     /// What the CNI's devices on this machine take from other Nodes. Another program's overlay keeps its port.
     ///
     /// The port of flannel and Cilium is included before their device exists, because they check no sender. Calico does.
-    var overlayTraffic: [Traffic] { self.overlayTraffic(expecting: [AdmittedTraffic.overlays[0]]) }
-
-    /// The same, with the port of any CNI whose device may yet come.
-    var possibleOverlayTraffic: [Traffic] { self.overlayTraffic(expecting: AdmittedTraffic.overlays) }
-
-    private func overlayTraffic(expecting expected: [Traffic]) -> [Traffic] {
-        let taken = Set(self.facts.tunnelDevices.map(\.traffic))
-        return (expected.filter { !taken.contains($0) } + self.overlayDevices.map(\.traffic)).withoutDuplicates()
+    var overlayTraffic: [Traffic] {
+        let usual: Traffic = AdmittedTraffic.overlays[0]
+        let isTaken: Bool = self.facts.tunnelDevices.contains { $0.traffic == usual }
+        return ((isTaken ? [] : [usual]) + self.overlayDevices.map(\.traffic)).withoutDuplicates()
     }
+
+    /// What pods' packets may travel in. No other program keeps a port, because the CNI's device may come while no daemon runs.
+    var possibleOverlayTraffic: [Traffic] { (AdmittedTraffic.overlays + self.overlayDevices.map(\.traffic)).withoutDuplicates() }
 }
