@@ -13,6 +13,8 @@ class Lines:
 
     def __init__(self, source):
         self.received = []
+        self.ended = None
+        """When the source was closed."""
         self._taken = 0
         self.reader = threading.Thread(target=self._read, args=(source,), daemon=True)
         self.reader.start()
@@ -21,6 +23,7 @@ class Lines:
         with contextlib.suppress(ValueError):  # the pipe is closed when the command is ended
             for line in source:
                 self.received.append((time.monotonic(), line.strip()))
+        self.ended = time.monotonic()
 
     def take(self):
         """Waits for the next line."""
