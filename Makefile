@@ -100,7 +100,7 @@ cluster:  ## kills, stops and cuts off servers of a cluster and measures it (CLU
 	@$(call release_build,continuity)
 	@bin/gotunnel-chaos cluster $(CLUSTER)
 
-chaos:  ## injects faults under apiserver traffic: five scenarios in about five minutes
+chaos:  ## injects faults under apiserver traffic: six scenarios in about six minutes
 	@$(call release_build,chaos)
 	@scripts/chaos short
 

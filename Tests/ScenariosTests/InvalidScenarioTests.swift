@@ -151,6 +151,18 @@ import Testing
             "title: A\ntopology: {engine: etcd, network: namespaces}\nexpectations: {failed_new: 0}",
             "made.yaml:2: topology.engine: etcd runs on loopback only"
         ),
+        (
+            "title: A\ntopology: {node_network: true, clients: 3}\nexpectations: {broken: 0}",
+            "made.yaml:2: topology.node_network: the node network needs network namespaces; write network: namespaces"
+        ),
+        (
+            "title: A\ntopology: {network: namespaces, node_network: true}\nexpectations: {broken: 0}",
+            "made.yaml:2: topology.clients: on the node network, each server's apiserver needs a client that dials it"
+        ),
+        (
+            "title: A\ntopology: {network: namespaces, node_network: true, clients: 3, spares: 1}\nexpectations: {broken: 0}",
+            "made.yaml:2: topology.spares: on the node network, the controllers do not change; write spares: 0"
+        ),
         ("title: A\nexpectations: {new_ports: 5s}", "made.yaml:2: expectations.new_ports: this traffic has no new_ports"),
         (
             "title: A\ntopology: {servers: 0}\nexpectations: {failed_new: 0}",

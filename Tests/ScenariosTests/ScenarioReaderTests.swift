@@ -24,7 +24,7 @@ import Testing
             "kill-each-peer", "kill-leader", "rolling-restart", "silent-cut", "one-way-cut", "ring-of-majorities",
             "flapping-link", "long-cut", "balancer-resets",
             "slow-network", "cpu-starvation", "disk-full", "fd-exhaustion", "watchdog-hang", "apiserver-death", "client-reboot",
-            "fleet-reconnect", "token-rotation", "voter-replaced", "access-changes", "everything",
+            "fleet-reconnect", "token-rotation", "voter-replaced", "access-changes", "node-network", "everything",
         ]
         #expect(names.isSuperset(of: documented), "\(documented.subtracting(names))")
     }

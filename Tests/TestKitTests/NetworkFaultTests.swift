@@ -65,6 +65,17 @@ extension KernelFaults {
             for host in network.hosts { #expect(!FileManager.default.fileExists(atPath: "/run/netns/\(host.namespace ?? "")")) }
         }
 
+        @Test("a confined host exchanges no datagram, also after a fault has ended, and the others still do")
+        func confinement() async throws {
+            try await withNetwork { network in
+                try network.confine([2], toPort: 17_000)
+                try network.end(network.begin(.cut(0, 1)))
+                #expect(try self.ask(network, from: 2, to: 0).count == 0)
+                #expect(try self.ask(network, from: 0, to: 2).count == 0)
+                #expect(try self.ask(network, from: 0, to: 1).count == 20)
+            }
+        }
+
         @Test("cuts are independent: each drops its own packets, and ending one leaves the others")
         func cuts() async throws {
             try await withNetwork { network in

@@ -28,6 +28,9 @@ struct ApiserverCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Milliseconds between two events of a watch.", valueName: "number"))
     var interval = TrafficProfile().eventInterval
 
+    @Option(help: ArgumentHelp("Also serves this StandInCluster (JSON), with its certificate.", valueName: "file"))
+    var cluster: String?
+
     func validate() throws {
         guard (1...60_000).contains(interval) else { throw ValidationError("--interval \(interval): give 1 to 60000") }
     }
@@ -37,10 +40,21 @@ struct ApiserverCommand: AsyncParsableCommand {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let recorder = try Recorder(path: output, who: name)
         let apiserver = try await StandInApiserver(
-            listen: listen.socket, interval: .milliseconds(Int64(interval)), recorder: recorder)
+            listen: listen.socket, interval: .milliseconds(Int64(interval)), recorder: recorder, cluster: try readCluster())
         TrafficOutput.line("listening")
         for await _ in signals { break }
         try await apiserver.stop()
         recorder.finish()
+    }
+
+    private func readCluster() throws -> StandInCluster? {
+        guard let cluster else { return nil }
+        guard let data = FileManager.default.contents(atPath: cluster) else {
+            throw ValidationError("--cluster \(cluster): no such file")
+        }
+        guard let decoded = try? JSONDecoder().decode(StandInCluster.self, from: data) else {
+            throw ValidationError("--cluster \(cluster): not a valid cluster")
+        }
+        return decoded
     }
 }

@@ -35,6 +35,13 @@ enum ValidityChecker {
                     expectation: "faults", outcome: .inconclusive, measured: "never injected: \(absent.joined(separator: ", "))",
                     details: run.history.skipped))
         }
+        let unused: [String] = self.unusedApiservers(run)
+        if !unused.isEmpty {
+            verdicts.append(
+                Verdict(
+                    expectation: "apiservers", outcome: .inconclusive,
+                    measured: "no long stream had reached \(unused.joined(separator: ", ")) before the first fault"))
+        }
         if run.history.dropped > 0 {
             verdicts.append(
                 Verdict(
@@ -42,6 +49,16 @@ enum ValidityChecker {
                     measured: "\(run.history.dropped) observations were lost: the machine was too slow to write them"))
         }
         return verdicts
+    }
+
+    /// On the node network, the death of a server tests little unless the apiserver beside it has long streams.
+    private static func unusedApiservers(_ run: RunAnalysis) -> [String] {
+        guard run.scenario.topology.hasNodeNetwork, run.scenario.traffic.execs > 0,
+            let first = run.history.faults.map(\.began).min()
+        else { return [] }
+        let accepted: [Observation] = run.history.observations.filter { $0.kind == .exec && $0.what == .accepted && $0.t < first }
+        let used: Set<String> = Set(accepted.map(\.who))
+        return (1...run.scenario.topology.servers).map { "apiserver-\($0)" }.filter { !used.contains($0) }
     }
 
     /// The kinds of fault that were due and never injected. Randomly timed ones may miss a short run, so they do not count.

@@ -27,6 +27,8 @@ package struct Scenario: Sendable, Equatable {
 /// `topology:` of a scenario: the shape of the test cluster.
 package struct TopologySpec: Sendable, Equatable {
     package var network = NetworkMode.loopback
+    /// Whether the clients reach the apiservers as workers on the node network do; needs network namespaces.
+    package var hasNodeNetwork = false
     /// With `etcd`, a three-member etcd is started too.
     package var engine = Topology.Engine.embedded
     package var servers = 3

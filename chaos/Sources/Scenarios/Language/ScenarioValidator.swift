@@ -12,6 +12,7 @@ struct ScenarioValidator {
     /// - Parameter places: the key path of each fault, such as `faults[1]`.
     func check(_ places: [String]) {
         self.checkTopology()
+        if self.topology.hasNodeNetwork { self.checkNodeNetwork() }
         for (fault, place) in zip(self.scenario.faults, places) {
             FaultValidator(fault, place, self.scenario, self.report).check()
         }
@@ -49,6 +50,23 @@ struct ScenarioValidator {
         }
         if self.topology.fleet > 0, self.topology.network != .loopback {
             self.problem("topology", "fleet", "a fleet runs on loopback only", "write network: loopback, or fleet: 0")
+        }
+    }
+
+    private func checkNodeNetwork() {
+        if self.topology.network != .namespaces {
+            self.problem("topology", "node_network", "the node network needs network namespaces", "write network: namespaces")
+        }
+        if self.topology.clients < self.topology.servers {
+            self.problem(
+                "topology", "clients", "on the node network, each server's apiserver needs a client that dials it",
+                "write clients: \(self.topology.servers + 1)")
+        }
+        if self.topology.apiserverDelay != nil {
+            self.problem("topology", "apiserver_delay", "on the node network, apiservers run on the controllers", "remove it")
+        }
+        if self.topology.spares > 0 {
+            self.problem("topology", "spares", "on the node network, the controllers do not change", "write spares: 0")
         }
     }
 

@@ -8,6 +8,7 @@ enum TopologyReader {
     static func read(_ section: Section) -> TopologySpec {
         var topology = TopologySpec()
         topology.network = section.value("network", .word(NetworkMode.self, example: "namespaces")) ?? topology.network
+        topology.hasNodeNetwork = section.value("node_network", .boolean) ?? false
         topology.engine = section.value("engine", .word(Topology.Engine.self, example: "etcd")) ?? topology.engine
         topology.servers = section.value("servers", .number(1...9, example: "3")) ?? topology.servers
         topology.spares = section.value("spares", .number(0...3, example: "1")) ?? topology.spares

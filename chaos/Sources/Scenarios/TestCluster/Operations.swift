@@ -52,7 +52,8 @@ final class Operations: Sendable {
             count += 1
             return count
         }
-        let new = Topology.Token(id: "token-\(number)", secret: "token-\(number)")
+        let clients: [String] = self.deployment.topology.servers.first?.tokens.first?.clients ?? []
+        let new = Topology.Token(id: "token-\(number)", secret: "token-\(number)", clients: clients)
         try self.reloadServers { $0.append(new) }
         try await Task.sleep(for: .seconds(1))
         for (index, client) in self.deployment.topology.clients.enumerated() {

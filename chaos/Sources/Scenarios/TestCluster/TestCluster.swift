@@ -40,6 +40,9 @@ package final class TestCluster: Sendable {
     static func with<Result>(
         _ scenario: Scenario, _ options: Options, _ body: (TestCluster) async throws -> Result
     ) async throws -> Result {
+        if scenario.topology.hasNodeNetwork, options.kubernetes != nil {
+            throw TestError("--kubernetes does not work with node_network: leave it out")
+        }
         try ReportFolder.prepare(options.folder)
         var topology = Self.topology(of: scenario.topology, in: options.folder, environment: options.environment)
         if scenario.streams != nil { StreamWorkload.configure(&topology) }
@@ -90,6 +93,7 @@ package final class TestCluster: Sendable {
             topology.clients[index].exposures = [.init(name: Self.exposure, target: client.host.kubeletAddress)]
             topology.clients[index].extraLines = spec.clientLines
         }
+        if spec.hasNodeNetwork { NodeNetworkSetup.configure(&topology, spec) }
         return topology
     }
 
@@ -98,6 +102,12 @@ package final class TestCluster: Sendable {
     /// The control runs on the first client's host.
     var controlHost: TestHost { self.topology.clients.first?.host ?? .loopback }
     var controlAddress: String { "\(self.controlHost.address):16443" }
+
+    /// Where the workload of the client with this index dials the apiserver.
+    func apiserverAddress(ofClient index: Int) -> String {
+        guard self.scenario.topology.hasNodeNetwork else { return self.topology.clients[index].host.apiserverAddress }
+        return NodeNetworkSetup.apiserverAddress(ofClient: index, in: self.topology)
+    }
 
     func recordFile(_ name: String) -> String { self.topology.file("\(name).jsonl") }
 
@@ -121,9 +131,15 @@ package final class TestCluster: Sendable {
     private func start() async throws {
         let topology = self.topology
         let spec = self.scenario.topology
+        if spec.hasNodeNetwork { try NodeNetworkSetup.prepare(self.deployment) }
         for (index, server) in topology.servers.enumerated() {
             let place = topology.apiserver(index, of: spec)
-            self.defineApiserver(server.apiserver, place.address, on: place.host)
+            if spec.hasNodeNetwork {
+                let cluster: [String] = ["--cluster", topology.file(NodeNetworkSetup.clusterFile)]
+                self.defineApiserver(server.apiserver, "0.0.0.0:\(StandInCluster.port)", on: place.host, options: cluster)
+            } else {
+                self.defineApiserver(server.apiserver, place.address, on: place.host)
+            }
         }
         if let delay = spec.apiserverDelay {
             _ = try TestError.markingUnsupported { try self.deployment.network?.begin(.delay(topology.hosts.count - 1, delay)) }
@@ -142,14 +158,15 @@ package final class TestCluster: Sendable {
         try await self.deployment.startServers()
         if self.scenario.topology.fleet > 0 { try self.startFleet() }
         try await self.deployment.startClients()
+        if spec.hasNodeNetwork { try await NodeNetworkSetup.waitUntilUp(self.deployment) }
     }
 
-    private func defineApiserver(_ name: String, _ address: String, on host: TestHost) {
+    private func defineApiserver(_ name: String, _ address: String, on host: TestHost, options: [String] = []) {
         let arguments = [
             "--name", name, "--listen", address, "--output", self.recordFile(name), "--interval",
             "\(self.scenario.traffic.eventInterval)",
         ]
-        self.deployment.define(name, command: [self.options.harness, "apiserver"] + arguments, on: host)
+        self.deployment.define(name, command: [self.options.harness, "apiserver"] + arguments + options, on: host)
     }
 
     private func startFleet() throws {

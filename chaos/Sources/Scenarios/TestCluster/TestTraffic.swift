@@ -30,9 +30,9 @@ final class TestTraffic: Sendable {
         let (topology, profile) = (self.cluster.topology, self.cluster.scenario.traffic)
         var control = LoadPlan(who: Observation.control, traffic: profile)
         control.apiserver = self.cluster.controlAddress
-        let clients = topology.clients.map { client in
+        let clients = topology.clients.enumerated().map { index, client in
             var plan = LoadPlan(who: client.id, traffic: profile)
-            (plan.apiserver, plan.kubelet) = (client.host.apiserverAddress, client.host.kubeletAddress)
+            (plan.apiserver, plan.kubelet) = (self.cluster.apiserverAddress(ofClient: index), client.host.kubeletAddress)
             return (plan, client.host)
         }
         try await self.start([(control, self.cluster.controlHost)] + clients)

@@ -76,6 +76,18 @@ enum LinkRules {
         }
     }
 
+    /// A chain of its own, which faults leave alone. ARP still passes.
+    static func confinement(of hosts: [Int], toPort port: Int) -> String {
+        let rules: [String] = hosts.flatMap { host in
+            [
+                "iifname \(self.ports(host)) tcp dport \(port) accept", "oifname \(self.ports(host)) tcp sport \(port) accept",
+                "iifname \(self.ports(host)) ether type != arp drop", "oifname \(self.ports(host)) ether type != arp drop",
+            ]
+        }
+        let chain: String = "add chain bridge cuts confined { type filter hook forward priority 1; policy accept; }"
+        return ([chain] + rules.map { "add rule bridge cuts confined \($0)" }).joined(separator: "\n") + "\n"
+    }
+
     /// The lowest rate limit of a host.
     static func rate(of host: Int, _ faults: [LinkFault]) -> Int? {
         faults.compactMap { if case .rate(host, let bytes) = $0 { bytes } else { nil } }.min()

@@ -75,6 +75,11 @@ package final class Network: Sendable {
         }
     }
 
+    /// From now on, these hosts can only dial this TCP port, as from behind a strict firewall.
+    package func confine(_ hosts: [Int], toPort port: Int) throws {
+        try self.loadRules(LinkRules.confinement(of: hosts, toPort: port))
+    }
+
     // MARK: Faults
 
     /// The active faults, oldest first.

@@ -49,7 +49,20 @@ final class ApiHandler: ChannelInboundHandler, RemovableChannelHandler {
             guard let mismatch = self.upload?.mismatch else { return self.reply(.ok, "ok\n", context) }
             self.server.recorder.record(.upload, self.http, mismatch.integrityError, id: id)
             self.reply(.unprocessableEntity, "\(mismatch)\n", context)
+        case .objects(let resource, let watchSeconds)?:
+            guard let cluster = self.server.cluster else { return self.reply(.notFound, "not found\n", context) }
+            guard let watchSeconds else { return self.reply(.ok, cluster.list(resource), context) }
+            self.replyWithoutEvents(for: .seconds(Int64(watchSeconds)), context)
         case nil: self.reply(.notFound, "not found\n", context)
+        }
+    }
+
+    /// A server takes a watch that outlasts its timeout for a dead connection.
+    private func replyWithoutEvents(for time: TimeAmount, _ context: ChannelHandlerContext) {
+        self.writeHead(.ok, length: nil, context)
+        context.flush()
+        self.watch = context.eventLoop.assumeIsolated().scheduleTask(in: time) {
+            context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
         }
     }
 

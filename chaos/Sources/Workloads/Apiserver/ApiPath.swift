@@ -7,6 +7,8 @@ enum ApiPath: Sendable, Equatable {
     case list(id: String, blocks: Int)
     case watch(from: UInt64)
     case upload(id: String)
+    /// A list of Kubernetes objects, or a watch of them that lasts so many seconds.
+    case objects(StandInCluster.Resource, watchSeconds: UInt16?)
 
     static let exec = "/api/v1/exec"
     static let echoSize = 256
@@ -33,7 +35,10 @@ enum ApiPath: Sendable, Equatable {
             guard let from = fields["from"].flatMap({ UInt64($0) }), from < EventClock.maxEvent else { return nil }
             self = .watch(from: from)
         case "/api/v1/upload": self = .upload(id: id)
-        default: return nil
+        default:
+            guard let resource = parts.first.flatMap({ StandInCluster.Resource(rawValue: String($0)) }) else { return nil }
+            let seconds: UInt16 = fields["timeoutSeconds"].flatMap { UInt16($0) } ?? .max
+            self = .objects(resource, watchSeconds: fields["watch"] == nil ? nil : seconds)
         }
     }
 
@@ -44,6 +49,7 @@ enum ApiPath: Sendable, Equatable {
         case .list(let id, let blocks): "/api/v1/list?id=\(id)&blocks=\(blocks)"
         case .watch(let from): "/api/v1/watch?from=\(from)"
         case .upload(let id): "/api/v1/upload?id=\(id)"
+        case .objects(let resource, let seconds): resource.rawValue + (seconds.map { "?watch=true&timeoutSeconds=\($0)" } ?? "")
         }
     }
 }

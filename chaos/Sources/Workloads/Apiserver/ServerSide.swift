@@ -6,11 +6,13 @@ final class ServerSide {
     private static let maxRemembered = 200_000
 
     let recorder: Recorder
+    let cluster: StandInCluster?
     private let batcher: WriteBatcher
     private var accepted: Set<String> = []
 
-    init(_ recorder: Recorder, on loop: any EventLoop) {
+    init(_ recorder: Recorder, cluster: StandInCluster? = nil, on loop: any EventLoop) {
         self.recorder = recorder
+        self.cluster = cluster
         self.batcher = WriteBatcher(on: loop)
     }
 

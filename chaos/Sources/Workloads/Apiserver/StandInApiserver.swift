@@ -14,19 +14,27 @@ import NIOTLS
 /// - `GET /api/v1/watch?from=N`: the events after N, each when it is due
 /// - `POST /api/v1/upload?id=ID`: verifies the body; status 422 if it is damaged
 /// - `GET /api/v1/exec` with `Upgrade: gotunnel-exec`: a bidirectional pattern stream
+/// - with a `StandInCluster`, the lists and watches of its objects
 package final class StandInApiserver: Sendable {
     package let address: SocketAddress
     private let group: MultiThreadedEventLoopGroup
 
     /// - Parameter interval: the time between two watch events.
-    package init(listen: SocketAddress, interval: TimeAmount, recorder: Recorder) async throws {
-        let tls = try Sockets.serverTLS(name: recorder.who, protocols: ["h2", "http/1.1"])
+    package init(listen: SocketAddress, interval: TimeAmount, recorder: Recorder, cluster: StandInCluster? = nil) async throws {
+        let protocols: [String] = ["h2", "http/1.1"]
+        let tls: NIOSSLContext =
+            if let cluster {
+                try Sockets.serverTLS(certificatePEM: cluster.certificatePEM, keyPEM: cluster.keyPEM, protocols: protocols)
+            } else {
+                try Sockets.serverTLS(name: recorder.who, protocols: protocols)
+            }
         let clock = EventClock(interval: interval)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
         self.group = group
         do {
-            let server = try await loop.submit { NIOLoopBound(ServerSide(recorder, on: loop), eventLoop: loop) }.get()
+            let server = try await loop.submit { NIOLoopBound(ServerSide(recorder, cluster: cluster, on: loop), eventLoop: loop) }
+                .get()
             self.address = try await Sockets.listen(on: listen, loop: loop) { channel in
                 let negotiation = ApplicationProtocolNegotiationHandler { result, channel in
                     channel.eventLoop.makeCompletedFuture {

@@ -30,7 +30,7 @@ final class Exchange {
         self.onEnd = onEnd
         switch path {
         case .echo(let id), .list(let id, _): self.checker = PatternChecker(Pattern(named: id))
-        case .ready, .watch, .upload: break
+        case .ready, .watch, .upload, .objects: break
         }
         self.deadline = loop.assumeIsolated().scheduleTask(deadline: due + timeout) {
             // End first, so that the timeout is the reported reason and not the close.

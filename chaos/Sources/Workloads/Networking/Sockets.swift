@@ -43,9 +43,13 @@ enum Sockets {
     static func serverTLS(name: String, protocols: [String] = []) throws -> NIOSSLContext {
         let now = Date()
         let issued = try CertificateAuthority.create(cluster: "chaos", at: now).issue(role: .server, name: name, at: now)
+        return try self.serverTLS(certificatePEM: issued.certificatePEM, keyPEM: issued.keyPEM, protocols: protocols)
+    }
+
+    static func serverTLS(certificatePEM: String, keyPEM: String, protocols: [String]) throws -> NIOSSLContext {
         var configuration = TLSConfiguration.makeServerConfiguration(
-            certificateChain: try NIOSSLCertificate.fromPEMBytes(Array(issued.certificatePEM.utf8)).map { .certificate($0) },
-            privateKey: .privateKey(try NIOSSLPrivateKey(bytes: Array(issued.keyPEM.utf8), format: .pem)))
+            certificateChain: try NIOSSLCertificate.fromPEMBytes(Array(certificatePEM.utf8)).map { .certificate($0) },
+            privateKey: .privateKey(try NIOSSLPrivateKey(bytes: Array(keyPEM.utf8), format: .pem)))
         configuration.applicationProtocols = protocols
         configuration.shutdownTimeout = .milliseconds(500)
         return try NIOSSLContext(configuration: configuration)
