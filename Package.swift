@@ -233,7 +233,8 @@ let package = Package(
             [
                 "Addresses", "AdminModel", "AdminServer", "CMemory", "CSpawn", "Identity", "Instruments", "Intercept", "Netlink",
                 "Observability", "PacketTrace", "Settings", "StateFiles", "Support", "Systemd", "TLSProviders", "TunnelSession",
-                "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+                "TunnelTransport", "TunnelWire", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
+                "UnixSignals",
             ]),
         library(
             "ServerFiles", in: .daemons,
@@ -405,8 +406,8 @@ let package = Package(
         tests(
             "TunnelClientTests",
             [
-                "Addresses", "AdminModel", "Daemon", "NodeNetwork", "Settings", "StateFiles", "Support", "TunnelClient",
-                "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "Addresses", "AdminModel", "Daemon", "Intercept", "NodeNetwork", "Settings", "StateFiles", "Support",
+                "TunnelClient", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelServerTests",

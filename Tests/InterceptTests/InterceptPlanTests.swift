@@ -36,6 +36,16 @@ import Testing
         #expect(plan.targets.map(\.description) == ["203.0.113.1:6443"])
     }
 
+    @Test func aNodeNetworkWithoutIPv6RefusesANamesAndIgnoresAServersAddressOfThatFamily() {
+        var plan = self.plan(["api:6443", "[2001:db8::11]:6443", "six:6443"])
+        plan.carriage = .redirected(hasIPv6: false)
+        plan.record(self.addresses("10.0.0.11", "fd00::11"), for: "api")
+        plan.record(self.addresses("fd00::12"), for: "six")
+        #expect(plan.listed.map(\.description) == ["api:6443", "six:6443"])
+        #expect(plan.targets.map(\.description) == ["10.0.0.11:6443"])
+        #expect(plan.uncarried.map(\.description) == ["[fd00::11]:6443"])
+    }
+
     /// The original guide points the endpoint's name at a forward on 127.0.0.1.
     @Test func loopbackIsLeftAlone() {
         var plan = self.plan(["api:6443", "[fe80::1]:6443"])

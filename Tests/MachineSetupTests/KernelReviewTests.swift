@@ -25,10 +25,8 @@ import Testing
         do { return try review.warnings(given: facts).map { "warning: \($0)" }.joined() } catch { return "\(error)" }
     }
 
-    @Test func onlyAWorkerWithJustTheNodeNetworkDoesWithoutInterception() {
-        #expect(
-            self.verdict(self.record(), lacking: .tproxy).hasPrefix(
-                "warning: This machine's kernel lacks nft_tproxy (CONFIG_NFT_TPROXY)"))
+    @Test func onlyTheOlderModesNeedTPROXY() {
+        #expect(self.verdict(self.record(), lacking: .tproxy) == "")
         #expect(self.verdict(self.record(pods: true), lacking: .tproxy).hasPrefix("nothing was changed"))
         #expect(self.verdict(self.record(nodes: false), lacking: .socket).hasPrefix("nothing was changed"))
         #expect(self.verdict(self.record(), lacking: .socket, as: .server) == "")

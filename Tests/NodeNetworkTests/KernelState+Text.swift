@@ -41,7 +41,8 @@ extension RoutingRule {
             "rule \(self.priority):", self.isInverted ? "not" : nil, self.source.map { "from \($0)" },
             self.destination.map { "to \($0)" },
             self.mask == 0 ? nil : "fwmark \(hex(self.mark))/\(hex(self.mask))", self.inputInterface.map { "iif \($0)" },
-            self.transport.map { "\($0)" }, self.sourcePorts.map { "sport \(span($0))" },
+            self.typeOfService == 0 ? nil : "tos \(self.typeOfService)", self.transport.map { "\($0)" },
+            self.sourcePorts.map { "sport \(span($0))" },
             self.destinationPorts.map { "dport \(span($0))" }, action, self.ignoresDefaultRoute ? "suppress_prefixlength 0" : nil,
         ]
         return words.compactMap(\.self).joined(separator: " ")

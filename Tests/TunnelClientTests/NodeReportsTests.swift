@@ -1,4 +1,5 @@
 import Addresses
+import Intercept
 import NodeNetwork
 import Testing
 import TunnelWire
@@ -15,12 +16,17 @@ import TunnelWire
         (onTrial.isOnTrial, onTrial.keepsWayToApiserver) = (true, true)
         let tried = try #require(NodeReports.merge([onTrial], into: nil))
         #expect(tried.isOnTrial)
-        #expect(NodeReports.interceptedSources([onTrial], under: nil) == [])
-        #expect(NodeReports.interceptedSources([onTrial], under: tried) == [Self.first.ip])
+        func carriage(_ assignment: NodeAssignment?, isRefused: Bool = false, keepsWay: Bool = false) -> InterceptPlan.Carriage {
+            NodeReports.apiserverCarriage(under: assignment, isRefused: isRefused, keepsWay: keepsWay, hasIPv6: false)
+        }
+        #expect(carriage(nil) == .pending)
+        #expect(carriage(nil, isRefused: true) == .diverted)
+        #expect(carriage(tried) == .diverted)
+        #expect(carriage(tried, keepsWay: true).isRedirected)
         let moved = try #require(NodeReports.merge([onTrial, NodeNetworkInfo(address: Self.first)], into: tried))
         #expect(moved.isWorker)
         #expect(NodeReports.merge([onTrial], into: moved)?.isWorker == true)
-        #expect(NodeReports.interceptedSources([onTrial], under: moved) == nil)
+        #expect(carriage(moved).isRedirected)
     }
 
     @Test func theAddressChangesOnlyWhenNoServerConfirmsIt() {

@@ -135,6 +135,8 @@ import TunnelWire
         self.input.nodes = [try Self.node("c1", "10.0.0.1", isControlPlane: true)]
         self.input.nodes?[0].addresses.append(.address(try Self.address("203.0.113.1")))
         self.input.ownAddresses = [self.input.apiservers[1]]
+        #expect(try self.fromWorker(to: "203.0.113.1") == .server("c1", orDevice: true))
+        self.input.distantNodes = [self.input.apiservers[0]]
         #expect(try self.fromWorker(to: "203.0.113.1") == .server("c1", orDevice: false))
         #expect(try self.fromWorker(to: "203.0.113.2") == .device)
         #expect(try self.fromWorker(to: "203.0.113.9") == .drop(.forbidden))

@@ -69,6 +69,14 @@ import TunnelWire
                 .node(NodeInfo(apiserver: [PeerAddress(host: "a", port: 443)], podCIDRs: ["b"])), 0x99,
                 "0001 01 61 01bb 0001 01 62"
             ),
+            (
+                .node(NodeInfo(apiserver: [], podCIDRs: [], endpoints: [PeerAddress(host: "a", port: 443)])), 0x99,
+                "0000 0000 07 0001 01 61 01bb"
+            ),
+            (
+                .node(NodeInfo(apiserver: [], podCIDRs: [], distribution: "k", endpoints: [PeerAddress(host: "a", port: 443)])),
+                0x99, "0000 0000 06 01 6b 0000 07 0001 01 61 01bb"
+            ),
             (.routes(RouteClaims(isNode: true, carriesPackets: true)), 0x98, "03 0000"),
             (.routes(RouteClaims(isNode: true, device: .init(address: 1, problem: "a"))), 0x98, "05 0000 00000001 0161"),
             (

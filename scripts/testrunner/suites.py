@@ -223,7 +223,7 @@ SCHEDULE = [
     Suite("guest", "Debian's 6.1, 6.12 and newest backport, under qemu", RELEASE, 9000, [
         as_root(system("guest")),
     ], setup="ci guest"),
-    Suite("chaos-release", "five scenarios under an apiserver's traffic", RELEASE, 1500, [
+    Suite("chaos-release", "six scenarios under an apiserver's traffic", RELEASE, 1500, [
         as_root("DURATION=40s scripts/chaos short"),
     ]),
     Suite("dashboard", "the web page in Chromium while the leader is killed", DEBUG, 600, [

@@ -21,7 +21,6 @@ from .commands import TIMEOUT, checked, wait_for
 from .hosts import TRANSFER_PORT, ask, run, serve
 from .machines import SETUP_COMMANDS, Machine
 from .namespaces import network_namespace
-from .network import LOOPBACK
 from .processes import Children, wait_until
 from .topology import INTERNET, Topology
 
@@ -38,8 +37,8 @@ class World(Topology):
         self.programs, self.directory, self.children = programs, directory, children
         self.machines: dict[str, Machine] = {}
         self.apis: list[kubeapi.FakeAPI] = []
-        self.api_host: str = LOOPBACK
-        """Where they listen. An agent of k3s or RKE2 needs them at the controllers' own addresses."""
+        self.api_host: str = "0.0.0.0"
+        """Where they listen."""
         self._lines, self._line_count, self._ports = lines or children, 0, ports
 
     def __getitem__(self, name: str) -> Machine:

@@ -34,15 +34,13 @@ package struct ClientStatus: Codable, Sendable, Equatable {
     package var distribution: String?
     /// The client's address in the node network; left out if it has none.
     package var nodeAddress: String?
-    /// The kernel modules for lack of which it carries the node network without interception; left out otherwise.
-    package var kernelLacks: [String]?
     package var redundancy = RedundancyStatus(.unchecked, controllers: [])
     /// Nil only from a daemon of 0.8.0; read it with ``DaemonStatus/nodeNetwork()``.
     package var nodeNetwork: NodeNetworkStatus?
 
     private enum CodingKeys: String, CodingKey {
         case kind, name, version, ready, reason, draining, links, streams, forwards, exposures, process, sessions
-        case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress, kernelLacks, redundancy
+        case backup, stateInMemory, instance, problems, config, services, distribution, nodeAddress, redundancy
         case nodeNetwork
     }
 

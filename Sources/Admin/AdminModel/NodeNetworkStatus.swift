@@ -74,6 +74,8 @@ package struct ApiserverStatus: Codable, Sendable, Equatable {
     package enum Way: String, Codable, Sendable {
         /// The client accepts the connections, and relays them to a healthy apiserver.
         case intercepted
+        /// Its packets take the node network, to a healthy apiserver.
+        case redirected
         /// Its packets take the node network, to that very controller.
         case tunnel
         /// The client leaves the address alone.
@@ -83,12 +85,15 @@ package struct ApiserverStatus: Codable, Sendable, Equatable {
     /// `host:port`.
     package var addr: String
     package var way: Way
+    /// Where new connections go if it is `redirected`, as `host:port`; left out otherwise.
+    package var target: String?
     /// Why it is skipped, or why its rules are not installed; left out otherwise.
     package var problem: String?
 
-    private enum CodingKeys: String, CodingKey { case addr, way, problem }
+    private enum CodingKeys: String, CodingKey { case addr, way, target, problem }
 
-    package init(addr: String, way: Way, problem: String? = nil) {
+    package init(addr: String, way: Way, target: String? = nil, problem: String? = nil) {
+        self.target = target
         self.addr = addr
         self.way = way
         self.problem = problem

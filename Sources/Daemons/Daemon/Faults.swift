@@ -26,6 +26,8 @@ package enum Faults {
         case heartbeatOff = "heartbeat-off"
         /// The watchdog is fed even when a component hangs.
         case watchdogAlwaysFed = "watchdog-always-fed"
+        /// A worker on the node network relays its connections to the apiserver as streams.
+        case apiserverRelayed = "apiserver-relayed"
         /// A client reports HTML as its version.
         case markupVersion = "markup-version"
     }

@@ -62,7 +62,6 @@ struct ClientAdmin: AdminSource {
         status.services = try await self.client.onLoop { $0.links.offeredServices }
         status.distribution = try await self.client.onLoop { $0.links.distribution }
         status.nodeAddress = self.client.nodeDevice?.assignment?.address.description
-        status.kernelLacks = try await self.client.onLoop { $0.interception?.missingFeatures?.compactMap(\.module) }
         status.redundancy = try await self.client.onLoop { $0.links.reviewRedundancy() }
         status.nodeNetwork = try await self.client.nodeNetworkStatus()
         return .client(status)

@@ -17,6 +17,8 @@ package final class ClientLoop: ServerLinksDelegate {
     let opener: StreamOpener
     var destinations: LocalDestinations
     var interception: Interception?
+    /// Nil without `node_network` or `intercept_apiserver`.
+    var apiservers: ApiserverRouter?
     /// Nil without `node_network`.
     var pinger: PathPinger?
     private(set) var podListeners: PodListeners?
@@ -45,16 +47,8 @@ package final class ClientLoop: ServerLinksDelegate {
             environment: environment, counts: counts, logger: logger)
         self.forwards = ForwardListeners(
             client: settings.name, environment: environment, logger: logger, opener: self.opener, inherited: inherited)
-        self.intercepted = InterceptListeners(environment: environment, inherited: inherited) {
-            [forwards = self.forwards, links = self.links] socket, source in
-            // The kernel's rules may lag behind.
-            guard !links.isPinned(socket.localAddress) else {
-                socket.abandon()
-                return
-            }
-            // A controller's address leads to its own apiserver while that is healthy.
-            let open = Open(destination: .service(ServiceSettings.apiserverName), source: source)
-            forwards.accepted(socket, open, preferring: links.path(toController: socket.localAddress))
+        self.intercepted = InterceptListeners(environment: environment, inherited: inherited) { [forwards = self.forwards] in
+            forwards.accepted($0, Open(destination: .service(ServiceSettings.apiserverName), source: $1))
         }
         self.destinations = LocalDestinations(settings: settings)
         self.links.delegate = self
@@ -131,20 +125,20 @@ package final class ClientLoop: ServerLinksDelegate {
     func closeInterception() {
         self.intercepted.close()
         self.podListeners?.close()
-        self.interception = nil
     }
 
     /// Stops accepting new streams.
     func drain(deadline: Duration) {
         self.forwards.close()
         self.intercepted.close()
+        self.apiservers?.relay.close()
         self.podListeners?.close()
         self.links.drain(deadline: deadline)
     }
 
     /// Stops accepting. New connections queue in the kernel for the next process.
     func freezeListeners() -> [HandoffListener] {
-        let own: [HandoffListener] = self.port?.freeze() ?? []
+        let own: [HandoffListener] = (self.port?.freeze() ?? []) + (self.apiservers?.relay.freeze() ?? [])
         self.links.direct?.stop()
         return own + self.forwards.freeze() + self.intercepted.freeze() + (self.podListeners?.freeze() ?? [])
     }
@@ -161,6 +155,7 @@ package final class ClientLoop: ServerLinksDelegate {
     package func stop() {
         self.forwards.close()
         self.intercepted.close()
+        self.apiservers?.relay.close()
         self.podListeners?.close()
         self.opener.close()
         self.links.stop()
@@ -208,12 +203,12 @@ package final class ClientLoop: ServerLinksDelegate {
 
     private static func isOwn(_ address: IPAddress) -> Bool { IPAddress.ofThisMachine.contains(address) }
 
-    func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort]) {
+    func nodeChanged(_ cluster: ClusterAddresses?, links: [HostPort]) {
         if let cluster { self.destinations.podCIDRs = cluster.podCIDRs }
-        let packets: ClientPackets? = self.links.packets
-        self.interception?.update(
-            announced: cluster?.apiserver, pinned: packets?.pinnedApiservers ?? [], sources: packets?.interceptedSources,
-            links: links)
+        // An inherited session may be resumed before the device is set up.
+        let carriage: InterceptPlan.Carriage = self.links.packets?.apiserverCarriage ?? .pending
+        self.interception?.update(cluster, by: self.links.settings.hasNodeNetwork ? carriage : nil, links: links)
+        self.apiservers?.networkChanged()
     }
 
     private func refuse(_ id: StreamID, _ refusal: Refusal, _ open: Open, _ session: SessionDriver) {

@@ -134,6 +134,7 @@ package final class GotunnelClient: Service {
 
     /// The handoff from the previous process, if any.
     var handoff: IncomingHandoff? { self.inherited?.handoff }
+    var inheritedSockets: InheritedSockets? { self.inherited?.sockets }
     var name: String { self.party.name }
     var instance: WireID { self.party.instance }
     var keepsStateInMemory: Bool { self.state.isInMemory }
@@ -269,6 +270,9 @@ package final class GotunnelClient: Service {
         let worker = self.worker
         return try await worker.eventLoop.submit { try body(worker.value) }.get()
     }
+
+    /// The same without waiting. The bodies run in the order of the calls.
+    func post(_ body: @escaping @Sendable (ClientLoop) -> Void) { self.eventLoop.execute { body(self.worker.value) } }
 
     // MARK: Reload
 

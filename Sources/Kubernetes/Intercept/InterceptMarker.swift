@@ -10,7 +10,7 @@ import StateFiles
 package struct InterceptMarker: Sendable {
     private let path: String
 
-    package init(directory: String) { self.path = "\(directory)/intercepting" }
+    package init(directory: String) { self.path = "\(directory)/\(InterceptSettings.markerFile)" }
 
     /// Removes the rules of an earlier process that do not fit `settings`, and records these.
     /// - Parameter settings: nil if interception is off.
@@ -35,6 +35,12 @@ package struct InterceptMarker: Sendable {
     }
 
     package var exists: Bool { access(self.path, F_OK) == 0 }
+
+    /// Whether the last process has intercepted the apiserver's addresses.
+    package var includesApiserver: Bool {
+        // Without the file, there are no rules.
+        (try? StateFile.read(self.path, as: .open)).flatMap { Self.parse($0.text) }?.includesApiserver ?? false
+    }
 
     /// Removes the rules of a daemon that has ended without doing so. Returns whether there were any.
     package func removeRules() throws(KernelError) -> Bool {

@@ -10,12 +10,25 @@ package struct InterceptPlan: Sendable, Equatable {
         case skipped(String)
     }
 
+    /// What takes the connections to the apiserver.
+    package enum Carriage: Sendable, Equatable {
+        /// TPROXY takes them to the client, which opens a stream for each.
+        case diverted
+        /// The same, if an earlier process did so. The node network is about to take over.
+        case pending
+        /// The node network takes them as packets.
+        case redirected(hasIPv6: Bool)
+
+        package var isRedirected: Bool { if case .redirected = self { true } else { false } }
+    }
+
+    package var carriage: Carriage = .diverted
+    /// The addresses in `announced` at which a single apiserver listens.
+    package var endpoints: [HostPort] = []
     /// The apiserver's addresses; nil until a server has announced them.
     package var announced: [HostPort]?
     /// The addresses in `announced` for which no other apiserver may stand in.
     package var pinned: Set<HostPort> = []
-    /// While a worker is on trial, only the connections from these IPv4 addresses are intercepted.
-    package var sources: [IPAddress]?
     /// The addresses at which the client dials its servers.
     package var links: [HostPort] = []
     /// The last good answer for each name, kept while the resolver fails; empty for a name that never had one.
@@ -50,13 +63,33 @@ package struct InterceptPlan: Sendable, Equatable {
         return Set(all).sorted { $0.description < $1.description }
     }
 
+    /// `announced`, without the IPv6 addresses that are none of a cluster without IPv6, such as a server's advertised one.
+    package var listed: [HostPort] { (self.announced ?? []).filter(self.isCarried) }
+
+    /// The further addresses of the intercepted names, which the node network cannot carry. Sorted.
+    package var uncarried: [HostPort] {
+        let addresses: [HostPort] = self.listed.flatMap { address -> [HostPort] in
+            if case .skipped = self.verdict(on: address) { [] } else { self.resolve(address) }
+        }
+        let links = Set(self.links.flatMap(self.resolve))
+        return Set(addresses.filter { !self.isCarried($0) }).subtracting(links).sorted { $0.description < $1.description }
+    }
+
+    private func isCarried(_ address: HostPort) -> Bool {
+        self.carriage != .redirected(hasIPv6: false) || address.address?.isIPv6 != true
+    }
+
     package func verdict(on address: HostPort) -> Verdict {
         guard !self.pinned.contains(address) else { return .pinned }
         let resolved = self.resolve(address)
         guard !resolved.isEmpty else {
             return .skipped("the name does not resolve here; add it to /etc/hosts with any other host's address")
         }
-        let routable = resolved.filter { if case .address(let address) = $0.host { address.isRoutable } else { false } }
+        let carried: [HostPort] = resolved.filter(self.isCarried)
+        guard !carried.isEmpty else {
+            return .skipped("the cluster has only IPv4; add the name to /etc/hosts with any other host's IPv4 address")
+        }
+        let routable = carried.filter { if case .address(let address) = $0.host { address.isRoutable } else { false } }
         guard !routable.isEmpty else { return .skipped("loopback, link-local and multicast addresses are never intercepted") }
         let links = Set(self.links.flatMap(self.resolve))
         // An advertised name may stand for such an address.

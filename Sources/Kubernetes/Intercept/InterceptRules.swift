@@ -33,19 +33,15 @@ package struct InterceptRules: Sendable {
     ///
     /// An apiserver's address leaves the list whenever that apiserver restarts. Connections that were made to it, but are served
     /// by another, must not go silent. So they have a conntrack mark, which keeps them routed to their sockets.
-    /// - Parameter sources: leaves the connections from other addresses alone; nil for all.
-    package func apiserver(at targets: [HostPort], from sources: [IPAddress]? = nil) -> Ruleset {
+    package func apiserver(at targets: [HostPort]) -> Ruleset {
         let mark = self.settings.mark
         let sets = self.families.map { Ruleset.NamedSet("apiserver", $0, endpoints: targets) }
-        let senders: [Ruleset.NamedSet] = sources.map { [.init("sources", .ipv4, ranges: $0.map { CIDR($0) })] } ?? []
-        let matches: [Ruleset.Rule] = sets.filter { sources == nil || $0.family == .ipv4 }.map {
-            [.transport(.tcp), .destination(in: $0)] + senders.map { .source(in: $0) }
-        }
+        let matches: [Ruleset.Rule] = sets.map { [.transport(.tcp), .destination(in: $0)] }
         let chains = self.chains(
             matching: matches, port: self.settings.port,
             marking: [.setConnectionMark(mark), .setMark(mark)],
             otherwise: [[.transport(.tcp), .connectionMark(mark), .setMark(mark)]])
-        return Ruleset(table: Self.apiserverTable, sets: sets + senders, chains: chains)
+        return Ruleset(table: Self.apiserverTable, sets: sets, chains: chains)
     }
 
     /// For TCP and UDP to other Nodes' pods, and TCP to their kubelets.

@@ -13,6 +13,24 @@ package enum Conntrack {
         package var source: IPAddress
     }
 
+    package struct Connection: Sendable {
+        /// What its caller has dialled.
+        package var dialled: HostPort
+        /// Where it leads after DNAT.
+        package var target: HostPort
+        package var isAnswered: Bool
+        package var mark: UInt32
+
+        package init(dialled: HostPort, target: HostPort, isAnswered: Bool, mark: UInt32 = 0) {
+            self.dialled = dialled
+            self.target = target
+            self.isAnswered = isAnswered
+            self.mark = mark
+        }
+    }
+
+    /// `IPS_SEEN_REPLY` of <linux/netfilter/nf_conntrack_common.h>.
+    private static let hasSeenReply: UInt32 = 1 << 1
     /// `CTA_FILTER_FLAG_CTA_PROTO_NUM`, which no header exports.
     private static let filtersByTransport: UInt32 = 1 << 3
 
@@ -38,23 +56,43 @@ package enum Conntrack {
 
     /// NAT is decided at a flow's first packet. A UDP flow that never pauses keeps that decision until it is forgotten.
     package static func forgetDatagramFlows(_ family: AddressFamily, where isStale: (DatagramFlow) -> Bool) throws(KernelError) {
-        let udp: UInt8 = Statement.Transport.udp.rawValue
+        try Self.forget(.udp, family) { _, _, reply in
+            isStale(DatagramFlow(destination: reply.source, port: reply.sourcePort, source: reply.destination))
+        }
+    }
+
+    /// NAT is decided again at the next segment of such a TCP connection.
+    package static func forgetConnections(_ family: AddressFamily, where isStale: (Connection) -> Bool) throws(KernelError) {
+        try Self.forget(.tcp, family) { entry, original, reply in
+            guard let dialled = HostPort(host: .address(original.destination), port: original.destinationPort),
+                let target = HostPort(host: .address(reply.source), port: reply.sourcePort)
+            else { return false }
+            let status: UInt32 = entry[CTA_STATUS]?.integer(UInt32.self).bigEndian ?? 0
+            let mark: UInt32 = entry[CTA_MARK]?.integer(UInt32.self).bigEndian ?? 0
+            return isStale(Connection(dialled: dialled, target: target, isAnswered: status & Self.hasSeenReply != 0, mark: mark))
+        }
+    }
+
+    private static func forget(
+        _ transport: Statement.Transport, _ family: AddressFamily,
+        where isStale: (_ entry: NetlinkAttributes, _ original: Tuple, _ reply: Tuple) -> Bool
+    ) throws(KernelError) {
         // Before Linux 5.8, the kernel ignores the filter.
         let filter: [NetlinkAttribute] = [
-            .init(CTA_TUPLE_ORIG, nesting: [.init(CTA_TUPLE_PROTO, nesting: [.init(CTA_PROTO_NUM, [udp])])]),
+            .init(CTA_TUPLE_ORIG, nesting: [.init(CTA_TUPLE_PROTO, nesting: [.init(CTA_PROTO_NUM, [transport.rawValue])])]),
             .init(CTA_FILTER, nesting: [.init(CTA_FILTER_ORIG_FLAGS, .host(Self.filtersByTransport))]),
         ]
         let socket = try NetlinkSocket(NETLINK_NETFILTER)
         var stale: [NetlinkAttribute] = []
         try socket.dump(Self.message(IPCTNL_MSG_CT_GET, family, filter)) { body in
             let entry = NetlinkAttributes(body.dropFirst(4))
-            guard let original = entry[CTA_TUPLE_ORIG], let reply = Tuple(entry[CTA_TUPLE_REPLY], family), reply.transport == udp
+            guard let key = entry[CTA_TUPLE_ORIG], let original = Tuple(key, family), original.transport == transport.rawValue,
+                let reply = Tuple(entry[CTA_TUPLE_REPLY], family), isStale(entry, original, reply)
             else { return }
-            let flow = DatagramFlow(destination: reply.source, port: reply.sourcePort, source: reply.destination)
-            if isStale(flow) { stale.append(.init(Int(CTA_TUPLE_ORIG.rawValue) | Int(NLA_F_NESTED), Array(original))) }
+            stale.append(.init(Int(CTA_TUPLE_ORIG.rawValue) | Int(NLA_F_NESTED), Array(key)))
         }
         for tuple in stale {
-            try socket.change(Self.message(IPCTNL_MSG_CT_DELETE, family, [tuple]), to: "forget a UDP flow", unless: ENOENT)
+            try socket.change(Self.message(IPCTNL_MSG_CT_DELETE, family, [tuple]), to: "forget a flow", unless: ENOENT)
         }
     }
 
@@ -72,6 +110,7 @@ package enum Conntrack {
         var destination: IPAddress
         var transport: UInt8?
         var sourcePort: Int
+        var destinationPort: Int
 
         init?(_ bytes: ArraySlice<UInt8>?, _ family: AddressFamily) {
             let addresses = NetlinkAttributes(NetlinkAttributes(bytes)[CTA_TUPLE_IP])
@@ -83,6 +122,7 @@ package enum Conntrack {
             self.destination = destination
             self.transport = ports[CTA_PROTO_NUM]?.first
             self.sourcePort = Int(ports[CTA_PROTO_SRC_PORT]?.integer(UInt16.self).bigEndian ?? 0)
+            self.destinationPort = Int(ports[CTA_PROTO_DST_PORT]?.integer(UInt16.self).bigEndian ?? 0)
         }
     }
 }

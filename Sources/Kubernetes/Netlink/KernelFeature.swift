@@ -10,7 +10,7 @@ package enum KernelFeature: Sendable, CaseIterable, CustomStringConvertible {
 
     /// What interception and the pod network need.
     package static let interception: [KernelFeature] = [.policyRouting, .nftables, .conntrack, .counter] + Self.diversion
-    /// The part of that which the node network can do without.
+    /// The part of that which the node network does not need.
     package static let diversion: [KernelFeature] = [.socket, .tproxy]
     /// What every machine of the node network needs.
     package static let nodeNetwork: [KernelFeature] = [

@@ -25,6 +25,8 @@ package struct RoutingRule: Hashable, Sendable {
     package var transport: Statement.Transport?
     package var sourcePorts: ClosedRange<Int>?
     package var destinationPorts: ClosedRange<Int>?
+    /// IPv4's type of service; 0 for any.
+    package var typeOfService: UInt8 = 0
     /// `lo` stands for the machine's own packets.
     package var inputInterface: String?
     /// Whether the lookup passes over the table's default route: `suppress_prefixlength 0`.
@@ -83,7 +85,8 @@ package struct RoutingRule: Hashable, Sendable {
         // In a deletion, it keeps the kernel from taking another program's rule for this one.
         if self.isProtected { attributes.append(.init(FRA_PROTOCOL, [UInt8(RTPROT_KERNEL)])) }
         let header: [UInt8] = [
-            self.family.code, UInt8(self.destination?.length ?? 0), UInt8(self.source?.length ?? 0), 0, 0, 0, 0, UInt8(action),
+            self.family.code, UInt8(self.destination?.length ?? 0), UInt8(self.source?.length ?? 0), self.typeOfService, 0, 0, 0,
+            UInt8(action),
         ]
         let options = [UInt8].host(UInt32(self.isInverted ? FIB_RULE_INVERT : 0))
         return NetlinkMessage(type: UInt16(type), flags: flags, header: header + options, attributes: attributes)
@@ -131,6 +134,7 @@ package struct RoutingRule: Hashable, Sendable {
             destinationPorts: ports(FRA_DPORT_RANGE),
             isInverted: body.dropFirst(8).integer(CInt.self) & FIB_RULE_INVERT != 0,
             isProtected: attributes[FRA_PROTOCOL]?.first == UInt8(RTPROT_KERNEL))
+        rule.typeOfService = UInt8(byte(3))
         rule.inputInterface = attributes[FRA_IIFNAME]?.text
         rule.ignoresDefaultRoute = attributes[FRA_SUPPRESS_PREFIXLEN]?.integer(UInt32.self) == 0
         return rule

@@ -77,6 +77,7 @@ extension Ruleset.NamedSet {
     private static let callLimit: Int = 65_535
     /// As long as conntrack remembers a UDP flow that has had answers.
     private static let callMilliseconds: UInt64 = 120_000
+    private static let recentMilliseconds: UInt64 = 5_000
 
     /// The set has no user data. That is where nft keeps the notes whose newer forms crash its older versions.
     fileprivate func messages(table: String, id: Int) -> [NetlinkMessage] {
@@ -88,7 +89,7 @@ extension Ruleset.NamedSet {
             case .ranges(let ranges):
                 (address, self.family.addressLength, NFT_SET_INTERVAL.rawValue, Self.intervals(of: ranges).flatMap(Self.elements))
             case .countedPorts: (port, 2, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
-            case .countedAddresses, .learnedAddresses:
+            case .countedAddresses, .learnedAddresses, .recentAddresses:
                 (address, self.family.addressLength, NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue, [])
             case .calls:
                 (
@@ -115,7 +116,11 @@ extension Ruleset.NamedSet {
             definition.append(.init(NFTA_SET_TIMEOUT, .host(UInt64(seconds * 1_000).bigEndian)))
         } else if self.count == nil {
             let (limit, milliseconds): (Int, UInt64) =
-                self.elements == .calls ? (Self.callLimit, Self.callMilliseconds) : (Self.dynamicLimit, Self.dynamicMilliseconds)
+                switch self.elements {
+                case .calls: (Self.callLimit, Self.callMilliseconds)
+                case .recentAddresses: (Self.callLimit, Self.recentMilliseconds)
+                default: (Self.dynamicLimit, Self.dynamicMilliseconds)
+                }
             definition.append(.init(NFTA_SET_TIMEOUT, .host(milliseconds.bigEndian)))
             definition.append(.init(NFTA_SET_DESC, nesting: [.init(NFTA_SET_DESC_SIZE, .network(limit))]))
         }

@@ -51,6 +51,8 @@ package struct Ruleset: Sendable, Equatable {
             case countedAddresses
             /// Addresses that rules add and the kernel expires.
             case learnedAddresses
+            /// The same, but many more, and for a few seconds.
+            case recentAddresses
             /// UDP calls that rules add and the kernel expires: the caller's address, its port and the port that it has called.
             case calls
             /// The kernel removes the addresses after so many seconds.
@@ -107,6 +109,12 @@ package struct Ruleset: Sendable, Equatable {
             self.elements = .learnedAddresses
         }
 
+        package init(recentAddresses name: String, _ family: AddressFamily) {
+            self.name = "\(name)_\(family.keyword)"
+            self.family = family
+            self.elements = .recentAddresses
+        }
+
         package init(calls name: String, _ family: AddressFamily) {
             self.name = "\(name)_\(family.keyword)"
             self.family = family
@@ -119,7 +127,7 @@ package struct Ruleset: Sendable, Equatable {
             case .ranges(let ranges): ranges.count
             case .endpoints(let endpoints): endpoints.count
             case .translations(let map): map.count
-            case .countedPorts, .countedAddresses, .learnedAddresses, .calls, .expiring: nil
+            case .countedPorts, .countedAddresses, .learnedAddresses, .recentAddresses, .calls, .expiring: nil
             }
         }
 
@@ -129,7 +137,7 @@ package struct Ruleset: Sendable, Equatable {
             switch self.elements {
             case .ranges(let ranges): ranges
             case .endpoints(let endpoints): endpoints.compactMap { $0.address.map { CIDR($0) } }
-            case .countedPorts, .countedAddresses, .learnedAddresses, .calls, .expiring, .translations: []
+            case .countedPorts, .countedAddresses, .learnedAddresses, .recentAddresses, .calls, .expiring, .translations: []
             }
         }
     }

@@ -17,6 +17,11 @@ extension Statement {
         case .answersCall(let set): Self.call(set.family, isAnswer: true) + [.lookup(set)]
         case .rememberCall(let set): Self.call(set.family, isAnswer: false) + [.update(set)]
         case .setSource(let address): [.immediate(address.bytes), .writeAddress(AddressFamily(address), isSource: true)]
+        case .setTypeOfService(let type):
+            [
+                .payload(NFT_PAYLOAD_NETWORK_HEADER, offset: 0, length: 2), .bitwise(and: [0xff, 0x03], xor: [0, type]),
+                .writeHeader(.ipv4, offset: 0, length: 2, isInPseudoHeader: false),
+            ]
         case .addMark(let bits): Self.mergeMark(bits, keeping: ~bits).expressions
         case .hardwareSourcePrefix(let byte): [.payload(NFT_PAYLOAD_LL_HEADER, offset: 6, length: 1), .equals([byte])]
         case .inputInterface(let name): [.meta(NFT_META_IIFNAME), .equals(Self.interfaceName(name))]
@@ -84,7 +89,12 @@ extension Statement {
         case .masquerade: [.expression("masq")]
         case .sourceNAT(let address): [.immediate(address.bytes), .nat(NFT_NAT_SNAT, AddressFamily(address))]
         case .keepDestination(let family): [.address(family, isSource: false), .nat(NFT_NAT_DNAT, family)]
-        case .redirect(let address): [.immediate(address.bytes), .nat(NFT_NAT_DNAT, AddressFamily(address))]
+        case .redirect(let address, nil): [.immediate(address.bytes), .nat(NFT_NAT_DNAT, AddressFamily(address))]
+        case .redirect(let address, let port?):
+            [
+                .immediate(address.bytes), .immediate(.port(port), NFT_REG_2),
+                .nat(NFT_NAT_DNAT, AddressFamily(address), .register(NFTA_NAT_REG_PROTO_MIN, NFT_REG_2)),
+            ]
         case .translateDestination(let map):
             Self.family(.ipv4).expressions + [
                 .address(.ipv4, isSource: false), .lookup(map, .register(NFTA_LOOKUP_DREG)),
@@ -205,16 +215,20 @@ extension NetlinkAttribute {
             .init(NFTA_FIB_FLAGS, .network(NFTA_FIB_F_DADDR.rawValue | NFTA_FIB_F_IIF.rawValue)))
     }
 
-    /// The statement also corrects the checksums of the IP header and of TCP or UDP.
     fileprivate static func writeAddress(_ family: AddressFamily, isSource: Bool) -> Self {
+        .writeHeader(
+            family, offset: family.offsetOfAddress(isSource: isSource), length: family.addressLength, isInPseudoHeader: true)
+    }
+
+    /// The statement also corrects the checksums of the IP header and of TCP or UDP.
+    fileprivate static func writeHeader(_ family: AddressFamily, offset: Int, length: Int, isInPseudoHeader: Bool) -> Self {
         let hasHeaderChecksum: Bool = family == .ipv4
         return .expression(
             "payload", .register(NFTA_PAYLOAD_SREG), .init(NFTA_PAYLOAD_BASE, .network(NFT_PAYLOAD_NETWORK_HEADER)),
-            .init(NFTA_PAYLOAD_OFFSET, .network(family.offsetOfAddress(isSource: isSource))),
-            .init(NFTA_PAYLOAD_LEN, .network(family.addressLength)),
+            .init(NFTA_PAYLOAD_OFFSET, .network(offset)), .init(NFTA_PAYLOAD_LEN, .network(length)),
             .init(NFTA_PAYLOAD_CSUM_TYPE, .network(hasHeaderChecksum ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE)),
             .init(NFTA_PAYLOAD_CSUM_OFFSET, .network(hasHeaderChecksum ? 10 : 0)),
-            .init(NFTA_PAYLOAD_CSUM_FLAGS, .network(NFT_PAYLOAD_L4CSUM_PSEUDOHDR)))
+            .init(NFTA_PAYLOAD_CSUM_FLAGS, .network(isInPseudoHeader ? NFT_PAYLOAD_L4CSUM_PSEUDOHDR.rawValue : 0)))
     }
 
     /// Adds an element to the set, or restarts its timeout.
@@ -242,10 +256,11 @@ extension NetlinkAttribute {
         .expression("socket", .init(NFTA_SOCKET_KEY, .network(key)), .register(NFTA_SOCKET_DREG))
     }
 
-    fileprivate static func nat(_ type: nft_nat_types, _ family: AddressFamily) -> Self {
-        .expression(
-            "nat", .init(NFTA_NAT_TYPE, .network(type)), .init(NFTA_NAT_FAMILY, .network(family.code)),
-            .register(NFTA_NAT_REG_ADDR_MIN))
+    fileprivate static func nat(_ type: nft_nat_types, _ family: AddressFamily, _ options: NetlinkAttribute...) -> Self {
+        let attributes: [NetlinkAttribute] = [
+            .init(NFTA_NAT_TYPE, .network(type)), .init(NFTA_NAT_FAMILY, .network(family.code)), .register(NFTA_NAT_REG_ADDR_MIN),
+        ]
+        return .expression("nat", attributes: attributes + options)
     }
 
     fileprivate static func bitwise(and mask: [UInt8], xor: [UInt8]) -> Self {

@@ -89,11 +89,14 @@ package enum Statement: Equatable, Sendable {
     case addMark(UInt32)
     /// Adds a datagram's sender and both its ports to a set of calls.
     case rememberCall(in: Ruleset.NamedSet)
+    /// Rewrites the type of service of an IPv4 packet, but for its ECN bits.
+    case setTypeOfService(UInt8)
     /// Rewrites the source without conntrack.
     case setSource(IPAddress)
     case countDestinationPort(in: Ruleset.NamedSet)
     case countOriginalDestinationPort(in: Ruleset.NamedSet)
     case countDestination(in: Ruleset.NamedSet)
+    /// Adds the source to a set of counted or recent addresses.
     case countSource(in: Ruleset.NamedSet)
     /// Adds the destination that the connection had before DNAT.
     case learnOriginalDestination(in: Ruleset.NamedSet)
@@ -105,7 +108,8 @@ package enum Statement: Equatable, Sendable {
     case sourceNAT(IPAddress)
     /// A DNAT that changes nothing. A connection gets only one, so it keeps later rules from rewriting the destination.
     case keepDestination(AddressFamily)
-    case redirect(to: IPAddress)
+    /// Without a port, the connection keeps its own.
+    case redirect(to: IPAddress, port: Int? = nil)
     /// Rewrites an IPv4 destination without conntrack. It matches only if the map has the destination.
     case translateDestination(by: Ruleset.NamedSet)
     /// Answers TCP with a reset, and anything else with "port unreachable".

@@ -48,12 +48,11 @@ extension NodeDevice {
         return isIneffective ? OffloadMode.single.rawValue : mode?.rawValue
     }
 
-    /// Whether packets reach this controller's address. The servers must know whose it is, and it must be neither the machine's
-    /// own nor its gateway's.
-    package func mayCarry(to address: IPAddress) -> Bool {
-        guard let plan = self.applied?.plan else { return false }
-        return plan.machines.contains(address) && !plan.localAddresses.contains(address)
-    }
+    /// The machine's own addresses and its gateways'.
+    package var localAddresses: Set<IPAddress> { self.applied?.plan.localAddresses ?? [] }
+
+    /// The map that the kernel has.
+    package var apiserversInEffect: ApiserverMap { self.applied?.plan.input.learned.apiservers ?? ApiserverMap() }
 
     /// On a controller: the Nodes for which the guard lets no worker's packet leave.
     package var distantNodes: Set<IPAddress> { self.applied?.forwarding.distantNodes ?? [] }

@@ -128,6 +128,8 @@ package final class NodeDevice: Sendable {
 
     package func set(gateway: String?) { self.update(\.learned.gateway, to: gateway) }
 
+    package func set(apiservers: ApiserverMap) { self.update(\.learned.apiservers, to: apiservers) }
+
     /// Call after a reload.
     package func set(interfaceRoles: [InterfacePattern: InterfaceRole]) { self.update(\.statedRoles, to: interfaceRoles) }
 

@@ -46,7 +46,10 @@ package enum KubernetesSteps {
             return nodes + controller + pods + ExtraSteps(after: settings, warnings: RouterAdvertisements.warnings)
         case .join(let join) where existing.role == .client:
             let intercepts: Bool = record.nodeIP == nil && join.mayIntercept
-            return WorkerSteps.join(machine, apiserverHost: record.apiserverHost, intercepts: intercepts) + nodes + pods
+            let worker: ExtraSteps = WorkerSteps.join(
+                machine, apiserverHost: record.apiserverHost, intercepts: intercepts, hasNodeNetwork: record.nodeNetwork != nil)
+            // The node network's step says better why it has no address, without which nothing is redirected.
+            return ExtraSteps(before: worker.before) + nodes + ExtraSteps(after: worker.after) + pods
         case .join(let join):
             return try await nodes + ControllerSteps.join(existing, mode: record.mode, kubeconfig: join.kubeconfig) + pods
         case .restore:

@@ -3,7 +3,6 @@ import AdminClient
 import AdminModel
 import Glibc
 import Identity
-import Netlink
 import Provisioning
 import Settings
 import Support
@@ -31,52 +30,24 @@ package enum WorkerSteps {
     private static let placeholderAddress = "192.0.2.1"
 
     /// - Parameter apiserverHost: the host in the control plane endpoint.
-    package static func join(_ machine: Machine, apiserverHost: String?, intercepts: Bool = true) -> ExtraSteps {
+    package static func join(
+        _ machine: Machine, apiserverHost: String?, intercepts: Bool = true, hasNodeNetwork: Bool = false
+    ) -> ExtraSteps {
         var before: [Step] = []
-        if machine.usesSystemd {
+        // The node network has its own drop-in, and needs no TPROXY.
+        if machine.usesSystemd, !hasNodeNetwork {
             before = [.file(machine.path(self.dropInPath(machine)), contents: self.dropIn, mode: 0o644, ifDifferent: .keep)]
             before += KernelModules.interception.steps(listingAt: machine.path(self.modulesPath))
         }
         guard intercepts else { return ExtraSteps(before: before) }
         // The name comes from the network and goes into a system file.
-        let name: String? = apiserverHost.flatMap { HostName.isValid($0) ? $0 : nil }
-        let unresolved: String? = name.flatMap { self.resolves($0) ? nil : $0 }
-        // The kernel's review has warned of such a lack, or refused the setup.
-        guard KernelFeature.missing(among: KernelFeature.diversion).isEmpty else {
-            // A file that cannot be read has no line of an earlier join.
-            let hosts: String = (try? machine.text(at: "/etc/hosts")) ?? ""
-            guard let name, unresolved != nil || hosts.contains(" \(name) # added by gotunnelctl") else {
-                return ExtraSteps(before: before)
-            }
-            return ExtraSteps(before: before, after: [self.namingAController(name, on: machine)])
-        }
-        if let unresolved {
-            before.append(.markedLine("\(self.placeholderAddress) \(unresolved)", in: machine.path("/etc/hosts")))
+        if let name = apiserverHost, HostName.isValid(name), !self.resolves(name, family: hasNodeNetwork ? AF_INET : AF_UNSPEC) {
+            before.append(.markedLine("\(self.placeholderAddress) \(name)", in: machine.path("/etc/hosts")))
         }
         let wait = Step.wait("connections to the apiserver are intercepted", timeout: .seconds(60)) {
             await self.interceptionObstacle(machine)
         }
         return ExtraSteps(before: before, after: [wait])
-    }
-
-    /// Without interception the placeholder leads nowhere. Only the running daemon knows a controller's InternalIP.
-    private static func namingAController(_ name: String, on machine: Machine) -> Step {
-        .task("let \(name) lead to a controller in /etc/hosts") {
-            let admin = AdminClient(socket: machine.adminSocket(of: .client))
-            let deadline: ContinuousClock.Instant = .now + .seconds(60)
-            while .now < deadline, try await admin.nodeNetwork().apiserver == nil {
-                try await Task.sleep(for: .milliseconds(200))
-            }
-            let network: NodeNetworkStatus = try await admin.nodeNetwork()
-            guard let first = network.apiserver else { return .skipped("no server has named one") }
-            // The kubelet tries each address of a name in turn, so it outlasts the loss of a controller.
-            let lines: [String] = ([first] + network.controllerApiservers).map { "\($0.host) \(name)" }.withoutDuplicates()
-            let hosts: String = try machine.text(at: "/etc/hosts") ?? ""
-            let isThere: Bool = lines.allSatisfy { hosts.contains($0) }
-            var executor = Executor(machine: machine, isDryRun: false, console: nil)
-            try await executor.run([.markedLine(lines.joined(separator: "\n"), in: machine.path("/etc/hosts"))])
-            return isThere ? .unchanged : .done
-        }
     }
 
     /// kubeadm names a Node after the host name, which may be the name of another machine's Node.
@@ -115,9 +86,11 @@ package enum WorkerSteps {
         return steps
     }
 
-    private static func resolves(_ host: String) -> Bool {
+    private static func resolves(_ host: String, family: CInt) -> Bool {
+        var hints = addrinfo()
+        hints.ai_family = family
         var addresses: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, nil, &addresses) == 0 else { return false }
+        guard getaddrinfo(host, nil, &hints, &addresses) == 0 else { return false }
         freeaddrinfo(addresses)
         return true
     }

@@ -19,56 +19,42 @@ struct KernelReview {
     private let existing: Installation
     private let hasPodNetwork: Bool
     private let required: [KernelFeature]
-    /// Without these, the worker does without interception.
-    private let optional: [KernelFeature]
     /// A machine that has run without one of these goes on as it did.
     private let requiredBefore: [KernelFeature]
 
     init(_ record: SetupRecord, over existing: Installation) {
-        let needs = Self.needs(of: record, on: existing)
         self.existing = existing
         self.hasPodNetwork = record.podNetwork != nil
-        self.required = needs.required
-        self.optional = needs.optional
-        self.requiredBefore = existing.record.map { Self.needs(of: $0, on: existing).required } ?? []
+        self.required = Self.needs(of: record, on: existing)
+        self.requiredBefore = existing.record.map { Self.needs(of: $0, on: existing) } ?? []
     }
 
-    var featuresToTry: [KernelFeature] { KernelFeature.allCases.filter((self.required + self.optional).contains) }
+    var featuresToTry: [KernelFeature] { KernelFeature.allCases.filter(self.required.contains) }
 
     /// Throws if the setup cannot work.
     func warnings(given facts: KernelFacts) throws(SetupError) -> [String] {
         let needed: [KernelFeature] = facts.missing.filter(self.required.contains)
-        guard needed.isEmpty else {
-            let isForPods: Bool = self.hasPodNetwork && needed.allSatisfy(KernelFeature.diversion.contains)
-            let user: String = isForPods ? "the pod network" : "a Kubernetes \(self.existing.role.machine)"
-            let problem = "kernel lacks \(needed.list), which \(user) needs"
-            let remedy: String = Self.remedy(for: needed, facts)
-            // Files under another root may be meant for another machine.
-            guard self.existing.machine.root.isEmpty, !needed.allSatisfy(self.requiredBefore.contains) else {
-                return ["This machine's \(problem); \(remedy)."]
-            }
-            throw SetupError(.unavailable, "nothing was changed: this machine's \(problem); \(remedy), then repeat this command")
+        guard !needed.isEmpty else { return [] }
+        let isForPods: Bool = self.hasPodNetwork && needed.allSatisfy(KernelFeature.diversion.contains)
+        let user: String = isForPods ? "the pod network" : "a Kubernetes \(self.existing.role.machine)"
+        let problem = "kernel lacks \(needed.list), which \(user) needs"
+        let remedy: String = Self.remedy(for: needed, facts)
+        // Files under another root may be meant for another machine.
+        guard self.existing.machine.root.isEmpty, !needed.allSatisfy(self.requiredBefore.contains) else {
+            return ["This machine's \(problem); \(remedy)."]
         }
-        guard !facts.missing.isEmpty else { return [] }
-        return [
-            "This machine's kernel lacks \(facts.missing.list), so the apiserver's addresses are not intercepted. The node network "
-                + "reaches each apiserver at its controller's InternalIP, but a connection no longer moves to another apiserver if "
-                + "that one fails, and a load balancer's address or name is dialled outside the tunnel. For interception, "
-                + "\(Self.remedy(for: facts.missing, facts))."
-        ]
+        throw SetupError(.unavailable, "nothing was changed: this machine's \(problem); \(remedy), then repeat this command")
     }
 
-    private static func needs(
-        of record: SetupRecord, on existing: Installation
-    ) -> (required: [KernelFeature], optional: [KernelFeature]) {
-        guard record.kubernetes else { return ([], []) }
+    private static func needs(of record: SetupRecord, on existing: Installation) -> [KernelFeature] {
+        guard record.kubernetes else { return [] }
         // Invalid settings are reported when the plan is made.
         let isTurnedOff: Bool =
             (try? existing.clientSettings(in: .current(environment: [:])))?.kubernetes?.interceptsApiserver == false
         let intercepts: Bool = existing.role == .client && record.nodeIP == nil && !isTurnedOff
         let pods: [KernelFeature] = record.podNetwork == nil ? [] : KernelFeature.interception
-        guard record.nodeNetwork != nil else { return (intercepts ? KernelFeature.interception : pods, []) }
-        return (KernelFeature.nodeNetwork + pods, intercepts ? KernelFeature.diversion : [])
+        guard record.nodeNetwork == nil else { return KernelFeature.nodeNetwork + pods }
+        return intercepts ? KernelFeature.interception : pods
     }
 
     private static func remedy(for features: [KernelFeature], _ facts: KernelFacts) -> String {

@@ -10,14 +10,8 @@ extension Packet {
 
     /// Nil for addresses of different families.
     package static func echoRequest(from source: PacketAddress, to destination: PacketAddress, mark: UInt32) -> Packet? {
-        let header: IPHeader
-        switch (source, destination) {
-        case (.ipv4(let source), .ipv4(let destination)):
-            header = .ipv4(IPv4Header(.icmp, from: source, to: destination, totalLength: IPv4Header.length + Self.echoLength))
-        case (.ipv6(let source), .ipv6(let destination)):
-            header = .ipv6(IPv6Header(.icmpv6, from: source, to: destination, totalLength: IPv6Header.length + Self.echoLength))
-        default: return nil
-        }
+        let transport: IPProtocol = if case .ipv6 = source { .icmpv6 } else { .icmp }
+        guard let header = IPHeader(transport, from: source, to: destination, payloadLength: Self.echoLength) else { return nil }
         let type: UInt8 = Self.echoTypes(isIPv6: header.isIPv6).request
         var sum: InternetChecksum = header.isIPv6 ? header.pseudoHeader : InternetChecksum()
         sum.add(Int(type) << 8 + Int(mark))

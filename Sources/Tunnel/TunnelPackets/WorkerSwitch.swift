@@ -57,6 +57,7 @@ package final class WorkerSwitch {
     package var onSignal: ((PairSignal, _ from: NodeAddress) -> Void)?
     /// Sees the packets that go to the device.
     package var monitor: ((Packet) -> Void)?
+    package weak var apiservers: (any ApiserverTap)?
     private var traffic: [NodeAddress: Traffic] = [:]
     private var deadEnds = DeadEnds()
     private var returnLinks: ReturnLinks
@@ -84,7 +85,9 @@ package final class WorkerSwitch {
         }
         // A pod must not speak for this daemon.
         let allowed: [Packet] = packets.contains(where: \.isSignal) ? packets.filter { !$0.isSignal } : packets
-        allowed.forEachRun { first, run, isLast in
+        allowed.forEachRun { first, all, isLast in
+            let run: ArraySlice<Packet> = self.apiservers?.passOutgoing(all) ?? all
+            guard !run.isEmpty else { return }
             if self.gateways.ranges.contain(first.destination) {
                 self.gateways.link(for: first).send(run, isLast: isLast)
                 return
@@ -183,7 +186,8 @@ package final class WorkerSwitch {
         }
     }
 
-    private func deliver(_ run: ArraySlice<Packet>, from sender: NodeAddress?, isRelayed: Bool) {
+    private func deliver(_ all: ArraySlice<Packet>, from sender: NodeAddress?, isRelayed: Bool) {
+        let run: ArraySlice<Packet> = self.apiservers?.passIncoming(all) ?? all
         guard !run.isEmpty else { return }
         // A machine beside the controllers is no candidate for a direct link.
         if let sender, !self.gateways.ranges.contain(.ipv4(sender)) {

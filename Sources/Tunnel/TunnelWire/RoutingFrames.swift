@@ -118,9 +118,10 @@ package struct NodeInfo: WirePayload, Equatable {
     package static let frameType = FrameType.node
     private static let maximumAddresses = 200
     private static let maximumPodCIDRs = 16
-    private static let maximumPinned = 32
-    /// Precedes the distribution and the pinned addresses. Any other bytes in that place are a later version's, and are ignored.
+    private static let maximumEndpoints = 32
+    /// Each precedes an optional part. Any other bytes in their place are a later version's, and are ignored.
     private static let distributionTag: UInt8 = 6
+    private static let endpointsTag: UInt8 = 7
 
     /// Where programs on the node may try to reach the apiserver.
     package private(set) var apiserver: [PeerAddress]
@@ -130,36 +131,47 @@ package struct NodeInfo: WirePayload, Equatable {
     package private(set) var distribution: String
     /// The addresses in `apiserver` that must lead to their own machine, or nowhere. Empty without a distribution.
     package private(set) var pinned: [PeerAddress]
+    /// The addresses in `apiserver` that are endpoints of the Service `kubernetes`.
+    package private(set) var endpoints: [PeerAddress]
 
-    package init(apiserver: [PeerAddress], podCIDRs: [String], distribution: String = "", pinned: [PeerAddress] = []) {
+    package init(
+        apiserver: [PeerAddress], podCIDRs: [String], distribution: String = "", pinned: [PeerAddress] = [],
+        endpoints: [PeerAddress] = []
+    ) {
+        self.endpoints = Array(endpoints.prefix(Self.maximumEndpoints))
         self.distribution = WireText.clean(distribution)
-        self.pinned = self.distribution.isEmpty ? [] : Array(pinned.prefix(Self.maximumPinned))
+        self.pinned = self.distribution.isEmpty ? [] : Array(pinned.prefix(Self.maximumEndpoints))
         self.apiserver = Array(apiserver.prefix(Self.maximumAddresses))
         self.podCIDRs = Array(podCIDRs.prefix(Self.maximumPodCIDRs))
     }
 
     package func write(into buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt16(self.apiserver.count))
-        for address in self.apiserver { address.write(into: &buffer) }
+        buffer.writeAddresses(self.apiserver)
         buffer.writeWireHosts(self.podCIDRs)
-        guard !self.distribution.isEmpty else { return }
-        buffer.writeInteger(Self.distributionTag)
-        buffer.writeWireText(self.distribution)
-        buffer.writeInteger(UInt16(self.pinned.count))
-        for address in self.pinned { address.write(into: &buffer) }
+        if !self.distribution.isEmpty {
+            buffer.writeInteger(Self.distributionTag)
+            buffer.writeWireText(self.distribution)
+            buffer.writeAddresses(self.pinned)
+        }
+        guard !self.endpoints.isEmpty else { return }
+        buffer.writeInteger(Self.endpointsTag)
+        buffer.writeAddresses(self.endpoints)
     }
 
     package init(reading buffer: inout ByteBuffer) throws(WireError) {
-        var apiserver: [PeerAddress] = []
-        for _ in 0..<(try buffer.readWireCount("apiserver addresses")) { apiserver.append(try PeerAddress(reading: &buffer)) }
+        let apiserver: [PeerAddress] = try buffer.readAddresses("apiserver addresses")
         let podCIDRs: [String] = try buffer.readWireHosts("pod ranges")
         var distribution = ""
         var pinned: [PeerAddress] = []
-        if buffer.readInteger(as: UInt8.self) == Self.distributionTag {
+        var tag: UInt8? = buffer.readInteger()
+        if tag == Self.distributionTag {
             distribution = try buffer.readWireText("distribution")
-            for _ in 0..<(try buffer.readWireCount("pinned addresses")) { pinned.append(try PeerAddress(reading: &buffer)) }
+            pinned = try buffer.readAddresses("pinned addresses")
+            tag = buffer.readInteger()
         }
-        self.init(apiserver: apiserver, podCIDRs: podCIDRs, distribution: distribution, pinned: pinned)
+        self.init(
+            apiserver: apiserver, podCIDRs: podCIDRs, distribution: distribution, pinned: pinned,
+            endpoints: tag == Self.endpointsTag ? try buffer.readAddresses("endpoints") : [])
     }
 }
 
@@ -192,6 +204,17 @@ package struct HealthyElsewhere: WirePayload, Equatable {
 }
 
 extension ByteBuffer {
+    fileprivate mutating func writeAddresses(_ addresses: [PeerAddress]) {
+        self.writeInteger(UInt16(addresses.count))
+        for address in addresses { address.write(into: &self) }
+    }
+
+    fileprivate mutating func readAddresses(_ what: StaticString) throws(WireError) -> [PeerAddress] {
+        var addresses: [PeerAddress] = []
+        for _ in 0..<(try self.readWireCount(what)) { addresses.append(try PeerAddress(reading: &self)) }
+        return addresses
+    }
+
     mutating func writeWireHosts(_ hosts: [String]) {
         self.writeInteger(UInt16(hosts.count))
         for host in hosts { self.writeWireName(host) }

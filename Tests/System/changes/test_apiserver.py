@@ -26,6 +26,7 @@ def target(world):
 
 
 def test_the_apiserver_is_bound_to_its_own_address(world):
+    world.api_host = "127.0.0.1"
     world.host("c1", C1)
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init("c1")

@@ -54,7 +54,6 @@ def test_a_cluster_with_metallb_wireguard_and_a_registry_mirror(world):
 
 
 def test_an_agent_with_a_proxy_or_a_second_node_ip(world):
-    world.api_host = "0.0.0.0"
     world.host("c1", C1)
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init("c1")

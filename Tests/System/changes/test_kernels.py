@@ -1,12 +1,11 @@
 """On a kernel that lacks a feature, join either works, or names it and changes nothing."""
 
-import socket
-
 import pytest
 from tunnelkit import commands, kubeapi
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import TRANSFER_PORT, ask, connect, ruleset, run
+from tunnelkit.hosts import TRANSFER_PORT, ask, ruleset, run
 
+from clusters.apiserver import CLUSTER_IP, Client
 from support import ROOT
 from support.doctor import doctor
 
@@ -25,7 +24,6 @@ READ_ONLY = ["unshare", "--mount", "sh", "-ec", 'for top in /etc /var; do mount 
 @pytest.fixture
 def without(world, request):
     """Returns the arguments of env(1) that take a feature away. Its parameter is the controller's IPv6 address."""
-    world.api_host = "0.0.0.0"
     world.host("c1", C1, ipv6=getattr(request, "param", ""))
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init("c1")
@@ -63,38 +61,24 @@ def test_restore_tries_the_kernel_too(world, without):
     assert f"nothing was changed: this machine's kernel lacks {REQUIRED['tun']}" in result.stderr
 
 
-@pytest.mark.parametrize("feature", ["socket", pytest.param("tproxy", marks=pytest.mark.long)])
-def test_the_node_network_does_without_interception(world, without, feature):
+@pytest.mark.parametrize("feature", ["tproxy", pytest.param("socket", marks=pytest.mark.long)])
+def test_the_node_network_needs_no_tproxy(world, without, feature):
+    name = "k8s-api.internal"
+    kubeconfig = f"clusters: [{{cluster: {{server: 'https://{name}:6443'}}}}]"
+    world.put(kubeapi.CONFIG_MAPS, {"metadata": {"name": "cluster-info"}, "data": {"kubeconfig": kubeconfig}})
+    world.set_names({name: "192.0.2.1", f"{name} six": "2001:db8::1"})
+    run("w1", "ip address add 2001:db8::2/64 dev eth0 nodad")
     w1 = world.machine("w1", "client")
     w1.launcher += without(feature)
     world.join("w1")
     said = world.must("w1", "join")
-    assert f"lacks nft_{feature} (CONFIG_NFT_{feature.upper()}), so the apiserver's addresses are not intercepted" in said
+    assert "lacks" not in said
     assert "done       try the apiserver" in said
     world.wait_until_connected("w1", "c1")
-    assert w1.status()["kernel_lacks"] == [f"nft_{feature}"]
-    (finding,) = doctor(w1, "interception")
-    assert finding.startswith("warning")
-    assert f"the apiserver answers at {C1}:6443" in finding
-    connect("w1", C1, 6443).shutdown(socket.SHUT_RDWR)
-
-
-def test_without_interception_the_endpoints_name_leads_to_a_controller(world, without):
-    name = "k8s-api.internal"
-    kubeconfig = f"clusters: [{{cluster: {{server: 'https://{name}:6443'}}}}]"
-    world.put(kubeapi.CONFIG_MAPS, {"metadata": {"name": "cluster-info"}, "data": {"kubeconfig": kubeconfig}})
-    w1 = world.machine("w1", "client")
-    w1.launcher += without("socket")
-    world.set_names({name: C1})
-    world.join("w1")
-    # What an earlier join has written, while the kernel had the module. Under --root, the resolver reads another file.
-    hosts = w1.root / "etc/hosts"
-    hosts.write_text(f"192.0.2.1 {name} # added by gotunnelctl\n")
-    world.set_names({name: "192.0.2.1"})
-    wait_for("doctor sees the fault", lambda: any(finding.startswith("fault") for finding in doctor(w1, "interception")))
-    world.set_names({name: C1})
-    world.must("w1", "join")
-    assert hosts.read_text() == f"{C1} {name} # added by gotunnelctl\n"
+    assert [finding.split()[0] for finding in doctor(w1, "interception")] == ["ok"]
+    for address in (C1, 6443), ("192.0.2.1", 6443), CLUSTER_IP:
+        assert Client(world, "w1", address).controller == "c1"
+    assert ask("w1", "2001:db8::1", 6443) == "ConnectionRefusedError"
 
 
 @pytest.mark.parametrize("without", ["2001:db8::11"], indirect=True)
@@ -110,11 +94,11 @@ def test_a_daemon_without_policy_routing_adds_no_route(world, without):
     w1 = world["w1"]
     world.must("w1", "expose", TRANSFER_PORT)
     world.children.kill("w1")
-    run("w1", "nft flush ruleset", "ip link delete gotunnel0", "ip route flush table 17000")
+    run("w1", "nft flush ruleset", "ip link delete gotunnel0")
     w1.launcher += without("rules")
     w1.start()
     world.wait_for_links("w1", 1)
-    wait_for("it says why", lambda: "CONFIG_IP_MULTIPLE_TABLES" in " ".join(w1.status().get("problems", [])))
+    wait_for("it says why", lambda: "CONFIG_IP_MULTIPLE_TABLES" in w1.status()["node_network"].get("reason", ""))
     assert not run("w1", "ip route show type local")
     assert ask("w1", C1, TRANSFER_PORT).startswith("c1 ")
     world.must("w1", "leave")

@@ -61,7 +61,6 @@ def test_an_agent_that_does_not_come_back_gets_its_files_back(world, debs):
     def starts():
         return w1.journal("--unit=k3s-agent", "--output=cat").count("Started")
 
-    world.api_host = "0.0.0.0"
     world.host("c1", C1)
     world.init("c1")
     node = distribution.controller_node("c1", C1)
@@ -102,7 +101,6 @@ def test_an_agent_that_does_not_come_back_gets_its_files_back(world, debs):
 
 
 def test_a_node_that_fails_the_trial_is_told_the_way_back(world, debs):
-    world.api_host = "0.0.0.0"
     world.host("c1", C1)
     world.init("c1")
     with installed_machine(world, debs, "w1", W1, "client") as w1:

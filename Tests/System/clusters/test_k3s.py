@@ -8,12 +8,13 @@ import threading
 import pytest
 from tunnelkit import commands, distribution, kubeapi
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import connect, run
+from tunnelkit.hosts import ask, connect, run
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.traffic import echo, exchange
 
 from support.doctor import doctor
 
+from .apiserver import wait_for_own_targets
 from .office import INTERNAL, PUBLIC, lay_out, set_up, wait_for_answer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -43,16 +44,22 @@ def interception(world):
 
 
 def test_a_controllers_address_leads_to_it_alone_once_the_cluster_turns_out_to_be_k3s(world):
+    world.api_host = "127.0.0.1"
     lay_out(world, *INTERNAL)
+    set_up(world, *INTERNAL)
     for name in INTERNAL:
         take_agents(name, 6443)
-    set_up(world, *INTERNAL)
+    wait_for_own_targets(world, INTERNAL.values())
     assert set(interception(world).values()) == {"service apiserver"}
+    run("c3", "nft table ip down { chain in { type filter hook input priority 0 ; tcp dport 6443 reject with tcp reset ; } ; }")
+    wait_for("c3's address leads elsewhere", lambda: ask("w1", INTERNAL["c3"], 6443).startswith(("c1", "c2")))
     with connect("w1", INTERNAL["c3"], 6443) as earlier:
-        wait_for("it is a stream", lambda: world["w1"].status()["streams"])
+        assert not earlier.recv(100).startswith(b"c3")
         report_version(world, "v1.34.1+k3s1", *INTERNAL)
+        wait_for("it is pinned", lambda: interception(world)["10.0.0.13:6443"] == "tunnel")
         with pytest.raises(ConnectionResetError):
-            earlier.recv(1)
+            exchange(earlier, 1)
+    run("c3", "nft delete table ip down")
     for name, address in INTERNAL.items():
         assert wait_for_answer("w1", address, name, 6443) == world.node("w1")
     assert interception(world)["10.96.0.1:443"] == "service apiserver"
@@ -76,7 +83,6 @@ def test_a_controllers_address_leads_to_it_alone_once_the_cluster_turns_out_to_b
 
 @pytest.mark.parametrize(("name", "flannel"), [("k3s", ["flannel-iface: gotunnel0"]), ("rke2", [])])
 def test_the_quick_start_sets_the_agent_up_and_leave_undoes_it(world, name, flannel):
-    world.api_host = "0.0.0.0"
     lay_out(world, "c1")
     report_version(world, f"v1.34.1+{name}r1", "c1")
     c1 = world.machine("c1", "server")
@@ -100,7 +106,6 @@ def test_the_quick_start_sets_the_agent_up_and_leave_undoes_it(world, name, flan
 
 
 def test_an_agent_that_has_lost_its_settings_is_recognised_and_gets_its_name_back(world):
-    world.api_host = "0.0.0.0"
     world.host("c1", "203.0.113.11")
     world.site("router", "198.51.100.11", w1="192.168.1.11")
     world.init("c1")

@@ -5,6 +5,7 @@ from labkit.manual import code_block
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import run, serve, transfer_from
 
+from .apiserver import targets
 from .office import INTERNAL, PUBLIC, lay_out, set_up, wait_for_answer
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
@@ -27,7 +28,6 @@ def test_a_shared_address_needs_a_peer_address(world):
 
 
 def test_workers_follow_the_address_of_the_kubeconfig(world):
-    world.api_host = "0.0.0.0"
     lay_out(world, "c1", "c2")
     run("c1", f"ip address add {INNER}/32 dev lan")
     world.set_kubectl({"cluster.server": f"https://{INNER}:6443", "readyz": "ok", "raw=/version": "v1.34.1+rke2r1"})
@@ -38,6 +38,7 @@ def test_workers_follow_the_address_of_the_kubeconfig(world):
     run("c1", f"ip address delete {INNER}/32 dev lan")
     run("c2", f"ip address add {INNER}/32 dev lan")
     wait_for_answer("w1", INNER, "c2", SUPERVISOR)
+    wait_for("its apiserver's port needs no gateway", lambda: targets(world).get(f"{INNER}:6443"))
 
 
 @pytest.mark.long

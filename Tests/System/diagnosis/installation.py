@@ -48,7 +48,6 @@ def installation(programs):
 class Installation:
     def __init__(self, world, machines):
         self.world, self.machines = world, machines
-        world.api_host = "0.0.0.0"
         lay_out(world, *CONTROLLERS)
         # The office comes with a pod on w1, in another range.
         run("w1", "ip link delete cni0", "ip link delete pod")

@@ -21,7 +21,6 @@ STOP = re.compile(r"(?:reached (\S+) by \S+|did not leave (\S+)), where (.*)")
 class Site:
     def __init__(self, world):
         self.world = world
-        world.api_host = "0.0.0.0"
         lay_out(world, *INTERNAL)
         # The office comes with a pod on w1, in another range.
         run("w1", "ip link delete cni0")

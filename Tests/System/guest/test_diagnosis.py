@@ -30,7 +30,6 @@ def test_a_rule_of_each_program_is_named(guest_image, debs, world, directory, re
 
     start_network(world.children, world)
     world.host("c1", ADDRESSES["c1"])
-    world.api_host = "0.0.0.0"
     world.init("c1")
     with network_namespace("c1"):
         distribution.start_kubelet(world.directory)

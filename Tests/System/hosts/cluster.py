@@ -43,7 +43,6 @@ class Cluster:
         world = self.world
         names = {f"{name}.example": self.network.public[name] for name in self.controllers}
         world.set_names(names | {"proxy.example": self.network.proxy or "127.0.0.1"})
-        world.api_host = "0.0.0.0"
         world.start_kubernetes(*self.controllers)
         for name in *self.controllers, "n1":
             self._register(name)

@@ -223,7 +223,6 @@ def test_the_default_route_serves_listed_hosts_only_if_the_controllers_answer_ea
     second = ("cloud", "203.0.113.5:17002") if is_shared else ("other", "192.0.2.5:17002")
     ends = {"c1": ("cloud", "203.0.113.5:17001"), "c2": second}
     dialled = count_packets("cloud", "prerouting", f"iifname {lan_of('10.0.1.11')} ip daddr 10.0.2.12 tcp dport 6443")
-    world.api_host = "0.0.0.0"
     world.start_kubernetes("c1", "c2")
     for name, (router, public) in ends.items():
         address, port = public.split(":")

@@ -215,7 +215,7 @@ def test_network_policy(pods, node, allowed, denied):
 
 @pytest.mark.labs(CALICO)
 def test_egress_policy_covers_the_apiserver(pods):
-    """These connections are intercepted, and do not pass the FORWARD chain."""
+    """The policy sees the endpoint to which the worker has sent the connection."""
     with calico.policy("w1", "egress"), pods["w1"].socket(TCP, timeout=SILENCE) as caller, pytest.raises(TimeoutError):
         caller.connect(("10.96.0.1", 443))
     with calico.policy("w1", "egress", *internal_ips().values()):

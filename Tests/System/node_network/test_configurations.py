@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 from tunnelkit import kubeapi
-from tunnelkit.hosts import ask, kernel_state, run, serve, transfer_from
+from tunnelkit.hosts import kernel_state, run, transfer_from
 from tunnelkit.namespaces import network_namespace
 from tunnelkit.network import make_certificate
 
@@ -41,22 +41,6 @@ def test_turning_it_off_removes_everything(hosts):
         hosts.restart(host, "node_network: false")
         hosts.children.stop(host)
         assert kernel_state(host) == before[host]
-
-
-def test_each_apiservers_address_leads_to_it_while_it_is_healthy(hosts):
-    def answers():
-        return [ask("w1", LAN[server], 6443).split(" ")[0] for server in SERVERS]
-
-    for api, server in zip(hosts.apis, SERVERS, strict=True):
-        api.put(kubeapi.SERVICES, kubeapi.service("kubernetes", "10.96.0.1"))
-        api.put(kubeapi.SLICES, kubeapi.endpoint_slice("kubernetes", [LAN[server] for server in SERVERS], 6443))
-        serve(server, 7443)
-        hosts.start(server, "node_network: true", 'services: {apiserver: {targets: ["127.0.0.1:7443"]}}')
-    hosts.start("w1")
-    hosts.wait("each answers for itself", lambda: answers() == list(SERVERS))
-    assert [answers() for _ in range(5)] == [list(SERVERS)] * 5
-    run("c2", "nft table ip down { chain in { type filter hook input priority 0 ; tcp dport 7443 reject with tcp reset ; } ; }")
-    assert answers() in (["c1", "c1", "c3"], ["c1", "c3", "c3"])
 
 
 @pytest.mark.parametrize("links_first", [False, True], ids=["import-first", "worker-first"])

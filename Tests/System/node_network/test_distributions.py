@@ -23,7 +23,6 @@ CALICO = {
 def reachable_pair(programs):
     """Its apiserver listens on every address, because the agents of RKE2 reach it by packets."""
     with new_world(programs, ports=()) as world:
-        world.api_host = "0.0.0.0"
         yield Pair(world, "private")
 
 

@@ -33,7 +33,6 @@ class Cloud(World):
         self.cable(LAN, w1="192.168.7.1", camera="192.168.7.2")
         self.ip("camera", "route add default via 192.168.7.1")
         self.pod("pod", "10.244.1.2", "w1", POD_BRIDGE)
-        self.api_host = "0.0.0.0"
         self.start_kubernetes(*INTERNAL)
         for name, address in INTERNAL.items():
             run("cloud", f"nft add rule ip nat in ip daddr {PUBLIC} tcp dport {PORTS[name]} dnat to {address}:17000")

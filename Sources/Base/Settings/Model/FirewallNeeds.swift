@@ -1,7 +1,7 @@
 import Addresses
 
 /// What a daemon needs a host firewall to accept.
-package struct FirewallNeeds: Sendable, Equatable {
+package struct FirewallNeeds: Sendable, Hashable {
     /// A server's link port, or that of `client.listen`.
     package var port: Int?
     /// While a dialled worker tries another port: the one at which its daemon still listens.
@@ -19,9 +19,8 @@ package struct FirewallNeeds: Sendable, Equatable {
 
     package init(listen: HostPort? = nil, intercepting intercept: InterceptSettings?, nodeNetwork: Role?) {
         let isLoopback = if case .address(let address)? = listen?.host { address.isLoopback } else { false }
-        self.init(
-            port: isLoopback ? nil : listen?.port, mark: intercept?.isEnabled == true ? intercept?.mark : nil,
-            nodeNetwork: nodeNetwork)
+        let diverts: Bool = intercept.map { nodeNetwork == nil ? $0.isEnabled : $0.includesPods } ?? false
+        self.init(port: isLoopback ? nil : listen?.port, mark: diverts ? intercept?.mark : nil, nodeNetwork: nodeNetwork)
     }
 
     package init(_ settings: ServerSettings) {

@@ -42,13 +42,16 @@ package struct NodeNetworkSettings: Sendable, Equatable {
 package struct InterceptSettings: Sendable, Equatable {
     package var includesApiserver = false
     package var includesPods = false
-    /// The port of the transparent listener for the apiserver. Fixed, so that the rules stay valid from one process to the next.
+    /// The port of the listener for the apiserver. Fixed, so that the rules stay valid from one process to the next.
     package var port = 17_443
     /// The packet mark of intercepted traffic. The default avoids the bits of kube-proxy (0xC000), Calico (0xFFFF0000), Cilium
     /// (0x0F00) and the portmap plugin (0x2000). The node network also takes the next mark and two routing tables.
     package var mark: UInt32 = 0x1000
     /// The routing table that delivers marked packets locally.
     package var routeTable = 17_000
+
+    /// The file in the state directory that exists while a daemon may have rules for TPROXY.
+    package static let markerFile: String = "intercepting"
 
     package init(includesApiserver: Bool = false) { self.includesApiserver = includesApiserver }
 
@@ -93,6 +96,8 @@ package struct ClientKubernetesSettings: Sendable, Equatable {
 
     package var interceptsApiserver: Bool { self.intercept.includesApiserver }
     package var hasPodNetwork: Bool { self.intercept.includesPods }
+    /// Whether the client needs TPROXY. The node network takes the connections to the apiserver without it.
+    package var needsDiversion: Bool { self.hasPodNetwork || (self.interceptsApiserver && !self.nodeNetwork.isEnabled) }
     package var mark: UInt32 { self.intercept.mark }
 }
 

@@ -20,10 +20,15 @@ package final class InterceptListeners {
     }
 
     package func listen(port: Int, hasIPv6: Bool) -> EventLoopFuture<Void> {
+        self.listen(at: AddressFamily.all(hasIPv6: hasIPv6).map(\.listenerHost), port: port)
+    }
+
+    /// The machine need not have these addresses.
+    package func listen(at hosts: [String], port: Int) -> EventLoopFuture<Void> {
         let loop = self.environment.eventLoop
-        let attempts = AddressFamily.all(hasIPv6: hasIPv6).map { family -> EventLoopFuture<Void> in
+        let attempts = hosts.map { host -> EventLoopFuture<Void> in
             do {
-                let address = try SocketAddress(ipAddress: family.listenerHost, port: port)
+                let address = try SocketAddress(ipAddress: host, port: port)
                 let role = SocketRole.intercept(address.shortText)
                 let socket = try self.inherited?.take(role)?.descriptor ?? TransparentSocket.bind(address)
                 return StreamListener.bind(address, inherited: socket, environment: self.environment, onAccept: self.accept)

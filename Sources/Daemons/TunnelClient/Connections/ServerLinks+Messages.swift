@@ -40,11 +40,10 @@ extension ServerLinks {
         case .pods(let update): self.apply(update, from: connection)
         case .nodeNetwork(let info):
             connection.nodeNetwork = info
-            let intercepted: [IPAddress]? = self.packets?.interceptedSources
             let wasOnTrial: Bool = self.packets?.isOnTrial ?? false
             self.packets?.update(self.connections)
             if wasOnTrial, self.packets?.isOnTrial == false { self.reportDevice() }
-            if self.packets?.interceptedSources != intercepted { self.nodeInfoChanged() }
+            self.nodeInfoChanged()
         case .introductions(let introductions):
             connection.introductions = introductions
             self.introductionsChanged()

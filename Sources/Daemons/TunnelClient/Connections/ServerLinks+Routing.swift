@@ -8,6 +8,14 @@ import TunnelSession
 import TunnelTransport
 import TunnelWire
 
+/// What all of a client's servers have said in NODE.
+struct ClusterAddresses {
+    let apiserver: [HostPort]
+    let endpoints: [HostPort]
+    let pinned: [HostPort]
+    let podCIDRs: [CIDR]
+}
+
 /// What a client and its servers tell each other about routes and Nodes.
 extension ServerLinks {
     /// On each new link, because either end may be a new process by then, and after a reload.
@@ -46,12 +54,6 @@ extension ServerLinks {
         if !tables.isEmpty, !self.isStopped { self.pods?.update(tables: tables, links: self.dialledAddresses) }
     }
 
-    /// The session with the server whose machine has this address in the node network.
-    func path(toController address: SocketAddress?) -> PathID? {
-        guard self.packets != nil, let node = address?.ipAddress.flatMap({ IPAddress($0) })?.node else { return nil }
-        return self.connections.first { $0.nodeNetwork?.own.contains(node) ?? false }?.path
-    }
-
     func path(toServer name: String) -> PathID? { self.table.values.first { $0.peer?.name == name }?.path }
 
     /// A server resets connections that its unhealthy target does not answer only if they could be made to a healthy one.
@@ -68,27 +70,17 @@ extension ServerLinks {
     func nodeInfoChanged() {
         guard self.settings.kubernetes != nil, !self.isStopped else { return }
         let infos = self.table.values.compactMap(\.nodeInfo)
-        let apiserver = Set(infos.flatMap(\.apiserver).compactMap { HostPort($0) }).sorted { $0.description < $1.description }
-        let podCIDRs = Set(infos.flatMap(\.podCIDRs).compactMap { CIDR($0) })
-        if !infos.isEmpty { self.packets?.device.set(podCIDRs: podCIDRs) }
-        if !infos.isEmpty { self.pin(infos.flatMap(\.pinned).compactMap { HostPort($0) }) }
-        self.delegate?.nodeChanged(infos.isEmpty ? nil : (apiserver, Array(podCIDRs)), links: self.dialledAddresses)
+        func merged(_ list: KeyPath<NodeInfo, [PeerAddress]>) -> [HostPort] {
+            Set(infos.flatMap { $0[keyPath: list] }.compactMap { HostPort($0) }).sorted { $0.description < $1.description }
+        }
+        let cluster = ClusterAddresses(
+            apiserver: merged(\.apiserver), endpoints: merged(\.endpoints), pinned: merged(\.pinned),
+            podCIDRs: Array(Set(infos.flatMap(\.podCIDRs).compactMap { CIDR($0) })))
+        if !infos.isEmpty { self.packets?.device.set(podCIDRs: cluster.podCIDRs) }
+        self.delegate?.nodeChanged(infos.isEmpty ? nil : cluster, links: self.dialledAddresses)
     }
 
     var distribution: String? { self.connections.compactMap(\.nodeInfo?.distribution).first { !$0.isEmpty } }
-
-    func isPinned(_ address: SocketAddress?) -> Bool {
-        guard let pinned = self.packets?.pinnedApiservers, !pinned.isEmpty else { return false }
-        return address.flatMap { HostPort($0.shortText) }.map(pinned.contains) ?? false
-    }
-
-    private func pin(_ addresses: [HostPort]) {
-        guard let packets = self.packets, packets.pin(apiservers: addresses) else { return }
-        // An earlier connection may have reached another controller, and an agent would keep it for good.
-        for connection in self.connections {
-            connection.session?.withdrawStreams(to: .service(ServiceSettings.apiserverName), dialledAt: self.isPinned)
-        }
-    }
 
     /// Kubernetes' clients dial again by themselves. Any other stream waits for the resume window, as the server may only be frozen.
     func resetApiserverStreamsOfDeadServers() {

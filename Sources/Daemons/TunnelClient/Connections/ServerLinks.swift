@@ -20,7 +20,7 @@ protocol ServerLinksDelegate: AnyObject {
     /// - Parameters:
     ///   - cluster: the apiserver's addresses and this node's podCIDRs; nil until a server reports them.
     ///   - links: the addresses at which servers are dialled.
-    func nodeChanged(_ cluster: (apiserver: [HostPort], podCIDRs: [CIDR])?, links: [HostPort])
+    func nodeChanged(_ cluster: ClusterAddresses?, links: [HostPort])
     /// Every server has refused this client and none ever accepted it.
     func refusedEverywhere(_ reason: String)
 }

@@ -1,4 +1,5 @@
 import Addresses
+import Intercept
 import NodeNetwork
 import Support
 import TunnelPackets
@@ -9,10 +10,8 @@ import TunnelWire
 final class ClientPackets {
     let device: NodeDevice
     let workerSwitch: WorkerSwitch
-    /// The apiserver's addresses that are left to the node network. Without any server, the last ones stay.
-    private(set) var pinnedApiservers: Set<HostPort> = []
-    /// Nil unless the Node keeps its own way to the apiserver. Without any server, the last ones stay.
-    private(set) var interceptedSources: [IPAddress]?
+    /// Whether the Node keeps its own way to the apiserver during its trial. Without any server, the last word stays.
+    private var keepsWayToApiserver: Bool = false
     /// The addresses of the names that a dial resolves by itself.
     var dialledNames: [HostPort: [HostPort]] = [:]
     /// The servers' addresses on this process's links, the latest first.
@@ -68,9 +67,7 @@ final class ClientPackets {
         } else if let problem = reports.map(\.1.problem).first(where: { !$0.isEmpty }) {
             self.device.explainAbsence(problem, isRefused: reports.count == connections.count)
         }
-        if !reports.isEmpty {
-            self.interceptedSources = NodeReports.interceptedSources(reports.map(\.1), under: self.device.assignment)
-        }
+        if !reports.isEmpty { self.keepsWayToApiserver = reports.contains(where: \.1.keepsWayToApiserver) }
         let agreeing = reports.filter { $1.address != nil && $1.address == self.address }
         self.noteCarriers()
         self.carriers = agreeing.map(\.0)
@@ -122,12 +119,10 @@ final class ClientPackets {
 
     func forgetEarlierCallers() { self.earlierCallers = [] }
 
-    /// Returns whether anything has changed. An address that the device cannot carry stays intercepted, or the machine might lose
-    /// its only apiserver.
-    func pin(apiservers addresses: [HostPort]) -> Bool {
-        let carried = Set(addresses.filter { $0.address.map(self.device.mayCarry) ?? false })
-        defer { self.pinnedApiservers = carried }
-        return carried != self.pinnedApiservers
+    var apiserverCarriage: InterceptPlan.Carriage {
+        NodeReports.apiserverCarriage(
+            under: self.device.assignment, isRefused: self.device.failure != nil, keepsWay: self.keepsWayToApiserver,
+            hasIPv6: self.device.carriesIPv6)
     }
 
     /// What the servers are told about the device.

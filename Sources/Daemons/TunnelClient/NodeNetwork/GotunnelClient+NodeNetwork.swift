@@ -1,4 +1,5 @@
 import AdminModel
+import Daemon
 import NIOCore
 import NodeNetwork
 import TLSProviders
@@ -18,7 +19,7 @@ extension GotunnelClient {
         // The links' exemption must know their ports before the routes exist.
         let learned = Self.learnedAddresses(stateDirectory: settings.stateDirectory)
         let tls: TLSContext = try .dialer(provider: settings.tlsProvider)
-        let bound = try await self.onLoop { [party, introductions, paths] worker in
+        let bound = try await self.onLoop { [party, introductions, paths, sockets = self.inheritedSockets] worker in
             let packets = ClientPackets(device, environment: worker.links.environment)
             worker.links.packets = packets
             if let port = worker.port {
@@ -31,6 +32,7 @@ extension GotunnelClient {
             }
             worker.links.exemptEarlierLinks(also: learned)
             packets.update(worker.links.connections)
+            worker.routeApiservers(through: packets, inherited: sockets)
             return NIOLoopBound((packets: packets, links: worker.links), eventLoop: worker.environment.eventLoop)
         }
         let handler: @Sendable ([Packet]) -> Int? = { packets in
@@ -52,11 +54,29 @@ extension GotunnelClient {
         return report.obstructed(by: try await self.onLoop { $0.links.packets?.obstacle })
     }
 
-    func apiservers() async throws -> [ApiserverStatus] { try await self.onLoop { $0.interception?.apiservers ?? [] } }
+    func apiservers() async throws -> [ApiserverStatus] {
+        try await self.onLoop { $0.interception?.apiservers(on: self.nodeDevice) ?? [] }
+    }
 
     func nodeNetworkStatus() async throws -> NodeNetworkStatus {
         var status: NodeNetworkStatus = try await self.deviceReport()?.status ?? NodeNetworkStatus(.off)
         status.apiservers = try await self.apiservers()
         return status
+    }
+}
+
+extension ClientLoop {
+    fileprivate func routeApiservers(through packets: ClientPackets, inherited: InheritedSockets?) {
+        guard let intercept = self.links.settings.kubernetes?.intercept, intercept.includesApiserver else {
+            return packets.device.set(apiservers: ApiserverMap())
+        }
+        let relay = ApiserverRelay(
+            port: intercept.port, environment: self.environment, inherited: inherited, forwards: self.forwards,
+            logger: self.links.logger)
+        let router = ApiserverRouter(links: self.links, device: packets.device, settings: intercept, relay: relay)
+        self.apiservers = router
+        packets.workerSwitch.apiservers = router
+        // Now, because an inherited listener is closed unless it is taken.
+        if let assignment = packets.device.assignment { relay.listen(ifIn: packets.device.learned.apiservers, assignment) }
     }
 }

@@ -1,4 +1,5 @@
 import Addresses
+import Intercept
 import NodeNetwork
 import Settings
 import Support
@@ -68,11 +69,13 @@ enum NodeReports {
         return assignment
     }
 
-    /// The only sources whose connections to the apiserver are intercepted; nil for all.
-    static func interceptedSources(_ infos: [NodeNetworkInfo], under assignment: NodeAssignment?) -> [IPAddress]? {
-        guard infos.contains(where: \.keepsWayToApiserver) else { return nil }
-        guard let assignment else { return [] }
-        return assignment.isWorker ? nil : assignment.isOnTrial ? [assignment.address] : []
+    /// A machine that is no worker yet needs the interception of the older modes, unless it has a way of its own.
+    /// - Parameter isRefused: the servers will not give it an address.
+    static func apiserverCarriage(
+        under assignment: NodeAssignment?, isRefused: Bool, keepsWay: Bool, hasIPv6: Bool
+    ) -> InterceptPlan.Carriage {
+        if assignment?.isWorker ?? false || keepsWay { return .redirected(hasIPv6: hasIPv6) }
+        return assignment != nil || isRefused ? .diverted : .pending
     }
 
     /// A server that does not know the Services tells none.

@@ -9,31 +9,39 @@ import Support
 extension GotunnelClient {
     private static let key = "client.kubernetes"
 
-    /// Checks the prerequisites and binds the listeners. The rules are installed once a server announces the addresses.
+    /// Returns nil if TPROXY is not needed yet, or could not be started.
     func startInterception() async throws -> RuleEnforcer? {
-        let settings = self.settings.withLock { $0 }
+        let settings: ClientSettings = self.settings.withLock { $0 }
+        if settings.kubernetes?.interceptsApiserver ?? false {
+            try await self.onLoop { $0.interception = Interception(logger: self.log) }
+        }
         let marker = InterceptMarker(directory: settings.stateDirectory)
-        guard let intercept = settings.kubernetes?.intercept, intercept.isEnabled else {
+        // The connections that the previous process has intercepted need its rules for as long as they last.
+        let inheritsDiverted: Bool =
+            self.handoff != nil && marker.includesApiserver && settings.kubernetes?.interceptsApiserver == true
+        guard settings.kubernetes?.needsDiversion ?? false || inheritsDiverted else {
             marker.replace(with: nil, logger: self.log)
             return nil
         }
+        return try await self.startDiversion()
+    }
+
+    /// Checks the prerequisites and binds the listeners. The rules are installed once a server announces the addresses.
+    private func startDiversion() async throws -> RuleEnforcer? {
+        let settings: ClientSettings = self.settings.withLock { $0 }
+        let marker = InterceptMarker(directory: settings.stateDirectory)
+        guard let intercept = settings.kubernetes?.intercept else { return nil }
         do {
             let enforcer = try RuleEnforcer(intercept, marker: marker, logger: self.log)
             if intercept.includesApiserver {
                 try await self.onLoop { $0.intercepted.listen(port: intercept.port, hasIPv6: enforcer.hasIPv6) }.get()
-                try await self.intercept(with: .rules(enforcer))
             }
             try await self.onLoop { $0.podListeners?.listen(port: intercept.podPort, hasIPv6: enforcer.hasIPv6) }?.get()
             // Only after binding: if another client holds the listener, the rules are that client's.
             marker.replace(with: intercept, logger: self.log)
             self.problems.withLock { $0[Self.key] = nil }
+            try await self.onLoop { $0.interception?.divert(by: enforcer) }
             return enforcer
-        } catch let error as KernelError where settings.worksWithout(error.lacks) {
-            guard await !self.awaitsKernel else { return nil }
-            self.log.warning("the apiserver's addresses are not intercepted", metadata: ["reason": "\(error)"])
-            try await self.intercept(with: .lacking(error.lacks))
-            self.problems.withLock { $0[Self.key] = nil }
-            return nil
         } catch {
             // Not worth dropping inherited connections, or an exposure that may be the only way to repair the machine.
             guard self.handoff != nil || !settings.exposures.isEmpty || !settings.forwards.isEmpty || self.isRunning else {
@@ -47,51 +55,31 @@ extension GotunnelClient {
         }
     }
 
-    private func intercept(with means: Interception.Means) async throws {
-        try await self.onLoop { worker in
-            worker.interception = Interception(means, logger: self.log)
-            // The servers have announced the addresses already.
-            if self.isRunning { worker.links.nodeInfoChanged() }
-        }
-    }
-
-    /// Whether it runs without interception until the operator installs a kernel module.
-    private var awaitsKernel: Bool {
-        // `onLoop` fails only after the event loop has ended.
-        get async { (try? await self.onLoop { $0.interception?.missingFeatures != nil }) ?? false }
-    }
-
-    /// Nil if the start need not be repeated. For a missing module, each attempt makes the kernel run modprobe.
-    private var retryInterval: Duration? {
-        get async {
-            if self.problems.withLock({ $0[Self.key] != nil }) { return .seconds(5) }
-            return await self.awaitsKernel ? .seconds(30) : nil
-        }
-    }
-
-    /// Runs until cancelled, then removes the rules. If the start has failed, it is repeated first.
+    /// Runs until cancelled, then removes the rules of TPROXY. If their start has failed, it is repeated first.
     func intercept(by started: RuleEnforcer?) async {
-        var enforcer = started
-        while enforcer == nil, let interval = await self.retryInterval {
-            guard await Task.pause(for: interval), !self.isDraining else { return }
-            // `startInterception` records its own failure in the status.
-            enforcer = try? await self.startInterception()
-        }
-        guard let enforcer else { return }
         // `onLoop` fails only after the event loop has ended.
-        let apiserver = try? await self.onLoop { $0.interception }
+        let apiserver: Interception? = try? await self.onLoop { $0.interception }
         await withDiscardingTaskGroup { tasks in
-            tasks.addTask { await apiserver?.run(on: self.eventLoop) }
+            tasks.addTask {
+                await apiserver?.run(on: self.eventLoop) { plan in self.post { $0.apiservers?.follow(plan) } }
+            }
+            var enforcer: RuleEnforcer? = started
+            if enforcer == nil, self.problems.withLock({ $0[Self.key] == nil }) {
+                guard let apiserver else { return }
+                await apiserver.waitUntilDiverted()
+                // `startDiversion` records its own failure in the status, here and below.
+                if !Task.isCancelled { enforcer = try? await self.startDiversion() }
+            }
+            while enforcer == nil, await Task.pause(for: .seconds(5)), !self.isDraining {
+                guard !(apiserver?.isRedirected ?? false) || self.pods != nil else {
+                    self.problems.withLock { $0[Self.key] = nil }
+                    continue
+                }
+                enforcer = try? await self.startDiversion()
+            }
+            guard let enforcer else { return }
             tasks.addTask { await self.pods?.run(enforcer) }
             await enforcer.run()
         }
-    }
-}
-
-extension ClientSettings {
-    /// The node network carries the connections to a controller's own address, so an apiserver is reached without interception.
-    fileprivate func worksWithout(_ features: [KernelFeature]) -> Bool {
-        guard let kubernetes, kubernetes.nodeNetwork.isEnabled, !kubernetes.hasPodNetwork else { return false }
-        return !features.isEmpty && features.allSatisfy(KernelFeature.diversion.contains)
     }
 }

@@ -1,3 +1,4 @@
+import Addresses
 import ClusterAPI
 import Daemon
 import Settings
@@ -80,6 +81,11 @@ final class Announcer: Sendable {
         guard let port else { return }
         self.servers.announce(nextPort: port)
         self.loops.post { for session in $0.sessions.all { session.announcePeers() } }
+    }
+
+    func announce(virtualApiservers: [HostPort]) {
+        self.servers.virtualApiservers.replace(with: virtualApiservers)
+        self.announceClusterInfo()
     }
 
     func announceServers() {

@@ -39,8 +39,8 @@ extension NodeTable {
         var ownAddresses: Set<IPAddress> = []
         var clusterPorts: [PortRange] = []
         var ownPorts: [PortRange] = []
-        /// The apiserver's ports other than the usual one, if workers reach them by packets and not by interception.
-        var apiserverPorts: [PortRange] = []
+        /// Where the controllers' apiservers listen. Sorted.
+        var apiserverPorts: [Int] = []
         var lanHosts: [LANHost] = []
         var opensPodPorts: Bool = false
         /// Where this machine's host-network pods listen.
@@ -58,6 +58,18 @@ extension NodeTable {
         var ipv6InternalIPs: [IPAddress: IPAddress] = [:]
         var announced: [IPAddress: IPAddress] = [:]
         var closedOverlays: [IPAddress] = []
+
+        /// Those of `apiserverPorts` that the filter does not admit anyway.
+        var furtherApiserverPorts: [PortRange] { self.apiserverPorts.filter { $0 != 6_443 }.map { PortRange(UInt16($0)...UInt16($0)) } }
+
+        /// By an endpoint of the apiserver that is another address of a Node, that Node's InternalIP.
+        var aliasOwners: [IPAddress: IPAddress] {
+            let nonWorkers: [Node] = (self.nodes ?? []).filter(self.isNonWorker)
+            return self.apiservers.reduce(into: [:]) { owners, address in
+                let internalIP: IPAddress? = nonWorkers.first { $0.addresses.contains(.address(address)) }?.internalIPv4
+                if internalIP != address, !address.isIPv6 { owners[address] = internalIP }
+            }
+        }
 
         var hasIPv6: Bool {
             self.isDualStack || (self.clusterCIDRs + (self.nodes ?? []).flatMap(\.podCIDRs)).contains(where: \.network.isIPv6)

@@ -83,7 +83,8 @@ struct NodeTable: Sendable {
         self.untold = (
             nonWorkers.count - self.info.nonWorkers.count, nonWorkers.count { ipv6InternalIPs[$0] != nil } - toldIPv6.count
         )
-        let neighbours: Set<IPAddress> = input.neighbours.union(input.ordinary.values).subtracting(input.distantNodes)
+        let aliases: [IPAddress] = input.aliasOwners.filter { input.neighbours.contains($0.value) }.map(\.key)
+        let neighbours: Set<IPAddress> = input.neighbours.union(input.ordinary.values + aliases).subtracting(input.distantNodes)
         if !input.isUpgrading { self.neighbours = Set(neighbours.compactMap(\.node)) }
         self.distantNodes = Set(input.distantNodes.compactMap(\.node))
         self.lanHosts = Self.onWire(input.lanHosts.flatMap { $0.range.subtracting([input.range]) })
@@ -95,7 +96,7 @@ struct NodeTable: Sendable {
         assignment.announced = announced
         assignment.closedOverlays = closedOverlays
         assignment.usedRanges = [input.usedRange] + ranges.filter { $0 != input.range }
-        assignment.clusterPorts = input.clusterPorts + input.apiserverPorts
+        assignment.clusterPorts = input.clusterPorts + input.furtherApiserverPorts
         assignment.lanHosts = input.lanHosts
         assignment.serviceRanges = input.serviceRanges
         assignment.clusterIPs = input.clusterIPs
@@ -119,6 +120,8 @@ struct NodeTable: Sendable {
             internalIP: input.internalIP, fallbacks: internalIPs, aliases: aliases.filter(own.contains),
             peerAliases: aliases.filter { !own.contains($0) })
         controller.strayNodes = input.strayNodes
+        controller.aliasOwners = input.aliasOwners.filter { $0.value != input.internalIP && !own.contains($0.key) }
+        controller.apiserverPorts = input.apiserverPorts
         return controller
     }
 
@@ -167,7 +170,7 @@ struct NodeTable: Sendable {
         let lanHosts: [NodeNetworkInfo.ForwardedRange] = input.lanHosts.flatMap { host in
             Self.onWire([host.range]).map { .init($0, ports: host.ports.map(\.numbers)) }
         }
-        let ownPorts: [PortRange] = input.ownPorts + input.apiserverPorts
+        let ownPorts: [PortRange] = input.ownPorts + input.furtherApiserverPorts
         return .init(
             clusterPorts: input.clusterPorts.map(\.numbers), ownPorts: ownPorts.map(\.numbers),
             podRanges: Self.onWire(input.clusterCIDRs.isEmpty ? known : input.clusterCIDRs),
@@ -197,7 +200,6 @@ struct NodeTable: Sendable {
             add(move.carriedAddress, .ordinary(name))
             if self.workers[name] == nil, let number = move.carriedAddress?.node { self.workers[name] = number }
         }
-        let nonWorkers = (input.nodes ?? []).filter(input.isNonWorker)
         for node in input.nodes ?? [] {
             let address: IPAddress? = input.isNonWorker(node) ? node.internalIPv4 : input.formerAddress(of: node)
             add(address, .nodeWithoutDaemon)
@@ -208,15 +210,18 @@ struct NodeTable: Sendable {
                 self.nodesWithoutDaemon[number] = node.name
             }
         }
-        // The agents of k3s and RKE2 dial the apiservers' endpoints, which need not be InternalIPs.
+        // Workers dial the apiservers' endpoints, which need not be InternalIPs.
+        let aliasOwners: [IPAddress: IPAddress] = input.aliasOwners
         for address in input.apiservers {
-            let internalIP: NodeAddress? = nonWorkers.first { $0.addresses.contains(.address(address)) }?.internalIPv4?.node
+            let internalIP: NodeAddress? = aliasOwners[address]?.node
             let owner: Owner? = input.ownAddresses.contains(address) ? .own : internalIP.flatMap { self.owners[$0] }
             switch owner {
             case .own?: add(address, .own)
             case .server(let name, _)?: add(address, .server(name, isInternalIP: false))
-            // Forwarded to a public address, a packet from node_cidr would get no reply.
-            default: if address.isPrivate { add(address, .nodeWithoutDaemon) }
+            // Forwarded to a public address, a packet from node_cidr gets no reply, unless it goes by way of a near InternalIP.
+            default:
+                let isNear: Bool = internalIP.map { !input.distantNodes.contains($0.ip) } ?? false
+                if address.isPrivate || isNear { add(address, .nodeWithoutDaemon) }
             }
         }
     }

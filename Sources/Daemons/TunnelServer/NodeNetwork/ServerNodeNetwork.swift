@@ -74,11 +74,7 @@ struct ServerNodeNetwork: Sendable {
         let keeper = await device.start(consumers: consumers) { nodes.changes.continuation.yield() }
         nodes.changes.continuation.yield()
         let introductions = Task { await self.introduce(by: nodes.introducer) }
-        let neighbours = Task {
-            if let watcher = self.routing.watcher {
-                await NeighbourDialer(device: device, watcher: watcher, group: self.group).run()
-            }
-        }
+        let neighbours = Task { await self.searchLAN(for: device) }
         let strays = Task { await self.strayDialer.run(group: self.group) { nodes.changes.continuation.yield() } }
         // A task of its own, because an assignment waits for the disks of a quorum, and the other workers' routes must not.
         let requests = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -106,6 +102,17 @@ struct ServerNodeNetwork: Sendable {
                 requests.continuation.yield()
                 // Each refresh looks through the Nodes, so a large cluster handles its changes in batches.
                 await Task.pause(for: .microseconds(10_000 + 100 * nodes.current.owners.count))
+            }
+        }
+    }
+
+    /// Runs until it is cancelled.
+    private func searchLAN(for device: NodeDevice) async {
+        guard let watcher = self.routing.watcher else { return }
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await NeighbourDialer(device: device, watcher: watcher, group: self.group).run() }
+            await VirtualApiservers(clusterSettings: self.clusterSettings, watcher: watcher, group: self.group).run {
+                self.announcer.announce(virtualApiservers: $0)
             }
         }
     }
@@ -283,8 +290,14 @@ struct ServerNodeNetwork: Sendable {
         input.opensPodPorts = self.clusterSettings.current.settings.podPorts ?? records.isOn(byDefault: .podPorts)
         input.lanHosts = self.clusterSettings.current.settings.lanHosts ?? []
         input.isolatedNodes = self.clusterSettings.current.settings.isolatedNodes ?? []
-        let pinnedPorts = Set(self.announcer.clusterInfo.pinned.map(\.port))
-        input.apiserverPorts = pinnedPorts.subtracting([6_443]).sorted().map { PortRange($0...$0) }
+        // The port of an apiserver on another machine, such as 443, may be another program's on the Nodes.
+        let controllers: Set<IPAddress> = input.ownAddresses.union(
+            (input.nodes ?? []).filter(\.isControlPlane).flatMap(\.addresses).compactMap {
+                if case .address(let address) = $0 { address } else { nil }
+            })
+        let endpointPorts: Set<Int> =
+            controllers.isDisjoint(with: input.apiservers) ? [] : routing.watcher?.withView(\.apiserverPorts) ?? []
+        input.apiserverPorts = endpointPorts.union(self.announcer.clusterInfo.pinned.map { Int($0.port) }).sorted()
         input.podPorts = self.nodeDevice?.podPorts ?? []
         input.ownPrograms = self.nodeDevice?.learned.programs
         input.programs = routing.nodes?.programs ?? [:]

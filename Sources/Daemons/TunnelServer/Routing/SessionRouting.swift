@@ -197,7 +197,8 @@ final class SessionRouting {
         let info = NodeInfo(
             apiserver: mayUseApiserver.isAllowed ? apiserver : [],
             podCIDRs: self.allowed.isNode ? self.table.podCIDRs(of: self.client).map(\.description) : [],
-            distribution: clusterInfo.distribution?.rawValue ?? "", pinned: clusterInfo.pinned)
+            distribution: clusterInfo.distribution?.rawValue ?? "", pinned: clusterInfo.pinned,
+            endpoints: mayUseApiserver.isAllowed ? clusterInfo.endpoints : [])
         if info != self.lastInfo { self.driver.send(.node(info)) }
         self.lastInfo = info
         self.answerPodsQuery()

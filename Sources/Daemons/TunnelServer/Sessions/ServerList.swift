@@ -17,6 +17,7 @@ struct ClusterInfo: Sendable, Equatable {
     var distribution: Distribution?
     /// See `NodeInfo.pinned`.
     var pinned: [PeerAddress] = []
+    var endpoints: [PeerAddress] = []
 }
 
 /// What clients are told about the servers. Shared by all event loops.
@@ -27,6 +28,8 @@ final class ServerList: Sendable {
     private let nextPort = Mutex<UInt16?>(nil)
     /// The last that was handed out, and whether some client may have been told another.
     private let latestInfo = Mutex<(info: ClusterInfo?, hasChanged: Bool)>((nil, false))
+    /// See `VirtualApiservers`.
+    let virtualApiservers = Live<[HostPort]>([])
     private let directory: ClusterDirectory
     private let watcher: KubernetesWatcher?
     private let clusterSettings: Live<AppliedSettings>
@@ -96,15 +99,20 @@ final class ServerList: Sendable {
     }
 
     var clusterInfo: ClusterInfo {
-        let apiserver = self.watcher.flatMap { watcher in
+        let apiserver: [HostPort]? = self.watcher.flatMap { watcher in
             let hosts = self.peers.servers.flatMap(\.addresses).compactMap { Host($0.host) }
-            return watcher.withView { $0.isSynced ? $0.apiserverAddresses(publicHosts: hosts) : nil }
+            let known: [HostPort]? = watcher.withView { $0.isSynced ? $0.apiserverAddresses(publicHosts: hosts) : nil }
+            return known.map { ($0 + self.virtualApiservers.current).withoutDuplicates() }
         }
         var info = ClusterInfo(dead: DeadServers(self.directory.deadServers), apiserver: apiserver?.map(\.peerAddress))
         info.distribution = self.clusterSettings.current.settings.distribution ?? self.watcher?.withView(\.distribution)
         if let apiserver, let watcher, let distribution = info.distribution, distribution.hasAgentTunnels {
             info.pinned = watcher.withView { $0.ownAddressesOfControllers(among: apiserver) }.map(\.peerAddress)
         }
+        let endpoints: [IPAddress] = self.watcher?.withView(\.apiserverEndpoints) ?? []
+        let ports: Set<Int> = self.watcher?.withView(\.apiserverPorts) ?? []
+        info.endpoints = (apiserver ?? []).filter { $0.address.map(endpoints.contains) ?? false && ports.contains($0.port) }
+            .map(\.peerAddress)
         self.latestInfo.withLock { if $0.info != info { $0 = (info, true) } }
         return info
     }

@@ -54,6 +54,11 @@ package struct KubernetesView: Sendable {
         self.slices.index.byService[Self.apiserverService].flatMap { self.slices.objects[$0]?.endpoints.map(\.address) ?? [] }
     }
 
+    /// The ports of those endpoints.
+    package var apiserverPorts: Set<Int> {
+        Set(self.slices.index.byService[Self.apiserverService].flatMap { self.slices.objects[$0]?.ports.map(\.number) ?? [] })
+    }
+
     /// Every address at which something on a node may try to reach the apiserver.
     /// - Parameter publicHosts: the tunnel servers' advertised hosts, which are taken at the apiserver's port.
     package func apiserverAddresses(publicHosts: [Host]) -> [HostPort] {

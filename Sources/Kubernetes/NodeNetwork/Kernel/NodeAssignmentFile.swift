@@ -49,6 +49,9 @@ package struct NodeAssignmentFile: Sendable {
         var programsBehindRouters: [String: StoredPrograms]?
         var isOnTrial: Bool?
         var ordinaryAddress: String?
+        var apiservers: [String: String]?
+        var pinnedApiservers: [String]?
+        var refusedApiservers: [String]?
     }
 
     private struct StoredPrograms: Codable, Sendable {
@@ -167,6 +170,11 @@ package struct NodeAssignmentFile: Sendable {
         learned.ways.reached = document.reachedNodes?.compactMap { IPAddress($0) } ?? []
         learned.ways.ambiguous = document.ambiguousNodes?.compactMap { IPAddress($0) } ?? []
         learned.programs = document.programs?.ports
+        for (text, target) in document.apiservers ?? [:] {
+            if let dialled = HostPort(text) { learned.apiservers.targets[dialled] = HostPort(target) }
+        }
+        learned.apiservers.pinned = Set(document.pinnedApiservers?.compactMap { HostPort($0) } ?? [])
+        learned.apiservers.refused = document.refusedApiservers?.compactMap { HostPort($0) } ?? []
         return learned
     }
 
@@ -226,6 +234,11 @@ package struct NodeAssignmentFile: Sendable {
         document.reachedNodes = learned.ways.reached.map(\.description)
         document.ambiguousNodes = learned.ways.ambiguous.map(\.description)
         document.programs = learned.programs.map(StoredPrograms.init)
+        if learned.apiservers != ApiserverMap() {
+            document.apiservers = Dictionary(uniqueKeysWithValues: learned.apiservers.targets.map { ("\($0)", "\($1)") })
+            document.pinnedApiservers = learned.apiservers.pinned.map(\.description).sorted()
+            document.refusedApiservers = learned.apiservers.refused.map(\.description)
+        }
         document.hostPrograms = Self.stored(assignment.programs)
         document.programsBehindRouters = Self.stored(assignment.programsBehindRouters)
         try self.file.save(document, isIndented: false)

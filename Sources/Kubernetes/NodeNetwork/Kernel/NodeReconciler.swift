@@ -65,6 +65,8 @@ struct NodeReconciler: Sendable {
     private var programs: ProgramWatch?
     private var upstreams = ProxyUpstreams(user: getuid())
     private var survey: Survey?
+    /// The map for which conntrack was last searched.
+    private var searchedApiservers: ApiserverMap?
     /// Nil after a failure, so that everything is repeated.
     private var applied: Applied?
     // Without the kernel's notifications, each check reads everything.
@@ -88,12 +90,16 @@ struct NodeReconciler: Sendable {
         let hasNewFacts: Bool = try self.refreshSurvey(for: input)
         guard let survey else { throw KernelError("the machine's routes have not been read") }
         if let applied, !hasNewFacts, applied.state.input == input, !Self.mayGainIPv6(applied) {
-            if try self.kernel.enforce(applied.state.ruleset) { Self.forgetStaleFlows(of: applied) }
+            if try self.kernel.enforce(applied.state.ruleset) {
+                Self.forgetStaleFlows(of: applied)
+                if input.isWorker { self.forgetStaleConnections(of: applied) }
+            }
             return applied
         }
         self.applied = nil
         let applied: Applied = try self.apply(KernelState(input, ipv4: survey.ipv4, ipv6: survey.ipv6), opened: &opened)
         self.applied = applied
+        if input.isWorker, input.learned.apiservers != self.searchedApiservers { self.forgetStaleConnections(of: applied) }
         return applied
     }
 
@@ -203,6 +209,19 @@ struct NodeReconciler: Sendable {
         }
         if hasNewTable { Self.forgetStaleFlows(of: applied) }
         return applied
+    }
+
+    private mutating func forgetStaleConnections(of applied: Applied) {
+        let input: NodeInput = applied.state.input
+        self.searchedApiservers = input.learned.apiservers
+        guard !input.learned.apiservers.targets.isEmpty else { return }
+        for case let plan? in [applied.plan, applied.ipv6?.plan] {
+            // Without conntrack's netlink module, the daemon resets a SYN that stays unanswered.
+            try? Conntrack.forgetConnections(plan.family) { connection in
+                // What an older mode has intercepted is a stream, and goes on as one.
+                connection.mark != input.intercept.mark && input.learned.apiservers.isStale(connection, nodes: plan.machines)
+            }
+        }
     }
 
     private static func forgetStaleFlows(of applied: Applied) {

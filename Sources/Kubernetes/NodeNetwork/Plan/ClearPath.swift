@@ -49,15 +49,21 @@ extension NodePlan {
         // k3s may list a cloud controller at its public address too, which says nothing of its site.
         let peerAliases: [IPAddress] = self.assignment.controller?.peerAliases ?? []
         let hasOneSite: Bool = self.distant(among: others).allSatisfy(peerAliases.contains)
-        return ClearPath.of(self.facts.routes) { route in
-            guard route.destination.isDefault else { return self.privateParts(ofSpecific: route) }
-            guard hasOneSite, self.isPrivateDefault(route) else { return [] }
-            // The other controllers are left out. Packets for one come this way when its server is stopped, and beyond a router
-            // it has no fallback route by which to answer the worker.
-            return RangeSet(CIDR.privateRanges).intersection(route.destination).flatMap {
-                $0.subtracting(others.map { CIDR($0) })
+        let aliases: [ClearPath] = self.aliasRoutes.compactMap { route in
+            self.facts.interfaceNames[route.interface ?? 0].map {
+                ClearPath(interface: $0, destinations: [route.destination], gateways: route.gateways)
             }
         }
+        return aliases
+            + ClearPath.of(self.facts.routes) { route in
+                guard route.destination.isDefault else { return self.privateParts(ofSpecific: route) }
+                guard hasOneSite, self.isPrivateDefault(route) else { return [] }
+                // The other controllers are left out. Packets for one come this way when its server is stopped, and beyond a router
+                // it has no fallback route by which to answer the worker.
+                return RangeSet(CIDR.privateRanges).intersection(route.destination).flatMap {
+                    $0.subtracting(others.map { CIDR($0) })
+                }
+            }
     }
 
     /// The part of `privateNetwork` that does not depend on the default route.

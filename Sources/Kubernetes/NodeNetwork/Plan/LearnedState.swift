@@ -14,6 +14,8 @@ package struct LearnedState: Sendable, Equatable {
 
     /// The server through which a worker reaches `lan_hosts`. That one's conntrack knows its open connections.
     package internal(set) var gateway: String?
+    /// The device has it from the start, so that no connection to the apiserver leaves by the machine's own way.
+    package internal(set) var apiservers = ApiserverMap()
     /// The last default route that has carried a link to a private address.
     var provenDefaultRoute: DefaultRouteEntry?
     /// Whether a link's route has ever led into a VPN. That route is gone just when the VPN has to connect again.

@@ -28,6 +28,10 @@ package struct NodeAssignment: Sendable, Equatable {
         package var peerAliases: [IPAddress]
         /// By the InternalIP of a Node, the worker that it probably is, whose kubelet has lost its settings.
         package var strayNodes: [IPAddress: String] = [:]
+        /// By another endpoint of its apiserver, the InternalIP of each other controller. Not stored.
+        package var aliasOwners: [IPAddress: IPAddress] = [:]
+        /// Where the cluster's apiservers listen. Sorted, and not stored.
+        package var apiserverPorts: [Int] = []
 
         package init(
             internalIP: IPAddress? = nil, fallbacks: [IPAddress] = [], aliases: [IPAddress] = [], peerAliases: [IPAddress] = []

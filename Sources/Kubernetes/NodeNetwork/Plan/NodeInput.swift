@@ -98,7 +98,8 @@ package struct NodeInput: Sendable, Equatable {
     }
 
     /// The mark with which nftables sends a worker's packet into the device.
-    var deviceMark: UInt32 { self.intercept.mark == .max ? .max - 1 : self.intercept.mark + 1 }
+    var deviceMark: UInt32 { Self.deviceMark(self.intercept) }
+    static func deviceMark(_ intercept: InterceptSettings) -> UInt32 { intercept.mark == .max ? .max - 1 : intercept.mark + 1 }
     var linkMark: UInt32 { LinkMark.value(self.intercept) }
     /// The bits that an overlay's packet gets for its sender, and that the packet inside keeps. Other programs use the lowest bits
     /// for providers, and those from 0x80 on for CNIs. Both have 0x40, because NetBird's marks have the other bits.

@@ -134,6 +134,29 @@ package struct NodePlan: Sendable {
             .compactMap { address in self.facts.networks.interface(onLinkWith: address).map { (address, $0) } }.first
     }
 
+    /// On a controller: the other controllers' aliases to which it can forward, by way of an InternalIP in one of its subnets.
+    var aliasRoutes: [Route] {
+        let owners: [IPAddress: IPAddress] = self.assignment.controller?.aliasOwners ?? [:]
+        return owners.sorted { CIDR.precedes(CIDR($0.key), CIDR($1.key)) }.compactMap { alias, owner in
+            guard let interface = self.facts.networks.interface(onLinkWith: owner), !self.localAddresses.contains(alias) else {
+                return nil
+            }
+            return Route(
+                destination: CIDR(alias), table: self.tables.peerAliases, metric: NodeRouteTables.metric, interface: interface,
+                gateways: [owner])
+        }
+    }
+
+    /// On a controller: the fallback route once more, for what `NodeRules.addAnswersByLAN` marks.
+    var answerRoutes: [Route] {
+        guard let controller = self.fallback, !(self.input.assignment.controller?.apiserverPorts ?? []).isEmpty else { return [] }
+        return self.ranges.map {
+            Route(
+                destination: $0, table: self.tables.answersByLAN, metric: NodeRouteTables.fallbackMetric,
+                interface: controller.interface, gateways: [controller.address], source: self.source)
+        }
+    }
+
     /// A program's connection to a Service must find some route before kube-proxy can rewrite its destination. While the uplink is
     /// down, programs must see that they have none: a socket would keep the node address as its source.
     var needsLastResort: Bool { self.input.isWorker && self.facts.connectivity == .online && self.facts.defaultRoute != .present }

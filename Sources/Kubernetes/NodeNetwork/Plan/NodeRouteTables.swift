@@ -19,6 +19,10 @@ struct NodeRouteTables {
     var datagrams: UInt32 { self.lastResort }
     /// The table for the other destinations, such as `lan_hosts`, each of which lists its own ports.
     var listedPorts: UInt32 { self.allPorts + 2 }
+    /// A controller uses that table for its apiserver's answers by the LAN.
+    var answersByLAN: UInt32 { self.admittedPorts }
+    /// A controller uses that table for the other controllers' aliases.
+    var peerAliases: UInt32 { self.lastResort }
     var all: ClosedRange<UInt32> { self.admittedPorts...self.listedPorts }
 
     static func isOwn(_ route: Route) -> Bool { route.metric == Self.metric || route.metric == Self.fallbackMetric }

@@ -13,7 +13,8 @@ struct RoutingPlan: Sendable {
 
     init(_ plan: NodePlan, _ list: TunnelList) {
         let tables: [UInt32: [CIDR]] = Self.destinations(plan, list)
-        self.routes = Self.routes(to: tables, plan) + Self.routesWithDefaultSource(plan, list)
+        self.routes =
+            Self.routes(to: tables, plan) + Self.routesWithDefaultSource(plan, list) + plan.aliasRoutes + plan.answerRoutes
         self.rules = RuleList(plan: plan, list: list, destinations: tables).all.map { original in
             var rule: RoutingRule = original
             rule.family = plan.family

@@ -31,6 +31,10 @@ struct RuleList {
     /// By table, without the empty ones.
     let destinations: [UInt32: [CIDR]]
 
+    /// The type of service that nftables gives a worker's packet for this controller's apiserver if it has come by the LAN. A strict
+    /// `rp_filter` asks these rules for the way back, and sees that, but no mark. It is of no assigned class.
+    static let calledByLAN: UInt8 = 0x1C
+
     /// Together they match every IPv6 packet that has a source.
     private static let ipv6Halves: [CIDR] = ["::/1", "8000::/1"].compactMap { CIDR($0) }
     /// Calico's pods find 169.254.1.1 by proxy ARP, for which the machine needs some route there.
@@ -50,6 +54,7 @@ struct RuleList {
         lookups += self.plan.facts.otherRules.overlaySources.map {
             RoutingRule(priority: self.priorities.lookups, action: self.skip, source: $0)
         }
+        lookups += self.toOtherControllers
         // A VPN's table would hide the main one.
         lookups += self.plan.claimedRanges.map {
             RoutingRule(priority: self.priorities.lookups, action: .lookUp(table: self.tables.allPorts), destination: $0)
@@ -92,6 +97,25 @@ struct RuleList {
                     mask: ~NodeInput.kubeProxyMark),
             ]
         }
+    }
+
+    /// On a controller: the ways by the LAN that a worker's connection to an apiserver takes while a server is out of reach.
+    private var toOtherControllers: [RoutingRule] {
+        let priority: UInt32 = self.priorities.lookups
+        let answers = RoutingRule(
+            priority: priority, action: .lookUp(table: self.tables.answersByLAN), mark: self.plan.input.deviceMark,
+            mask: ~NodeInput.kubeProxyMark, isForOwnPackets: true)
+        let calls: [RoutingRule] = self.plan.claimedRanges.map {
+            RoutingRule(priority: priority, action: .lookUp(table: self.tables.peerAliases), source: $0)
+        }
+        let ports: [Int] = self.plan.assignment.controller?.apiserverPorts ?? []
+        let waysBack: [RoutingRule] = ports.compactMap { Self.selector($0...$0) }.map { ports in
+            var rule = RoutingRule(
+                priority: priority, action: answers.action, transport: .tcp, sourcePorts: ports)
+            rule.typeOfService = Self.calledByLAN
+            return rule
+        }
+        return (self.plan.answerRoutes.isEmpty ? [] : [answers] + waysBack) + (self.plan.aliasRoutes.isEmpty ? [] : calls)
     }
 
     /// A CNI may send from another address than the node address.

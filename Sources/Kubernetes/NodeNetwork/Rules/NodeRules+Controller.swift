@@ -31,11 +31,12 @@ extension NodeRules {
         let networks: MachineNetworks = self.families[0].plan.facts.networks
         let external: [CIDR] = (self.input.assignment.controller?.aliases ?? []).filter { !networks.has($0) }.map { CIDR($0) }
         guard !external.isEmpty else { return }
-        let rule: Ruleset.Rule = [
-            .inputInterface(self.device), .destination(in: .init("external", .ipv4, ranges: external)),
-            .redirect(to: self.families[0].plan.source),
+        let rewriting: Ruleset.Rule = [
+            .destination(in: .init("external", .ipv4, ranges: external)), .redirect(to: self.families[0].plan.source),
         ]
-        self.add(.init("aliases", .nat, .prerouting, priority: -90, [rule]))
+        // While this machine's server is down, another controller forwards the workers' packets.
+        let origins: [Statement] = [.inputInterface(self.device), .source(in: self.families[0].nodes)]
+        self.add(.init("aliases", .nat, .prerouting, priority: -90, origins.map { [$0] + rewriting }))
     }
 
     // MARK: lan_hosts

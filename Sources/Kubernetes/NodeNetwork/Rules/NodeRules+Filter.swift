@@ -55,7 +55,7 @@ extension NodeRules {
     }
 
     private mutating func addInput() {
-        let rules: [Ruleset.Rule] = [self.onlyFromDevice] + self.openSockets + [[.goto("from_workers")]]
+        let rules: [Ruleset.Rule] = [self.onlyFromDevice] + self.openSockets + self.mirroredCalls + [[.goto("from_workers")]]
         if self.input.assignment.opensPodPorts {
             // Only after DNAT is it known whether a port leads to a pod.
             self.add(.init("input", .filter, .input, priority: -10, rules))

@@ -8,7 +8,7 @@ extension NodeRules {
     /// The ICMPv6 types from router solicitation to redirect. Unlike ARP, they pass netfilter, and belong to the LAN all the same.
     private static let neighbourDiscovery: Ruleset.Rule = [.transport(.icmpv6), .transportField(offset: 0, length: 1, 133...137)]
 
-    private var mark: Statement { .mergeMark(self.input.deviceMark, keeping: NodeInput.kubeProxyMark) }
+    var mark: Statement { .mergeMark(self.input.deviceMark, keeping: NodeInput.kubeProxyMark) }
     var isMarked: Statement { .markBits(self.input.deviceMark, mask: ~NodeInput.kubeProxyMark) }
 
     mutating func addSteering() {
@@ -20,7 +20,7 @@ extension NodeRules {
         let replies: [Ruleset.Rule] = self.families.filter(\.plan.marksReplies).map {
             [.inputInterface(self.device), .source(in: $0.listed), .established, self.mark]
         }
-        // After DNAT and IPVS. Interception comes later, and replaces the mark for the apiserver.
+        // After DNAT and IPVS. The interception of an older mode comes later, and replaces the mark.
         let own: [Ruleset.Rule] = self.linkOutputRules + self.each(self.datagramAnswerRules)
         self.add(.init("output", .route, .output, priority: -95, own + entry))
         self.add(.init("from_pods", .filter, .prerouting, priority: -95, replies + self.each(self.publishedPortRules) + entry))

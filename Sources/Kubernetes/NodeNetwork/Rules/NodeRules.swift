@@ -90,9 +90,11 @@ struct NodeRules {
             self.addUntrackedPaths()
             self.addAliases()
             self.addGateway()
+            self.addAnswersByLAN()
         } else {
             self.addLinkRules()
         }
+        if input.assignment.hasWorkersAddress { self.addApiserverMap() }
         if input.isWorker {
             self.addSteering()
             self.addResets()

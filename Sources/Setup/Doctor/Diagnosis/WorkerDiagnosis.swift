@@ -4,6 +4,9 @@ import Settings
 
 /// The checks `interception` and `kubelet` on a worker.
 enum WorkerDiagnosis {
+    private static let relayNote: String =
+        "; packets reach none of its endpoints, so a server relays each connection, which ends with that server"
+
     /// - Parameter mark: of intercepted packets.
     static func findings(_ facts: WorkerFacts, mark: UInt32) -> [Finding] {
         Self.interception(facts, mark: "0x" + String(mark, radix: 16)) + [Self.kubelet(facts)]
@@ -29,35 +32,18 @@ enum WorkerDiagnosis {
                     )
                 ]
             }
-            guard facts.kernelLacks.isEmpty else { return [Self.withoutInterception(routed, lacking: facts.kernelLacks)] }
-            let summary = "the apiserver answers at \(routed.map(\.0.addr).joined(separator: ", "))"
+            let isRelayed: Bool = facts.hasNodeNetwork && routed.contains { $0.0.way == .intercepted }
+            let summary =
+                "the apiserver answers at \(routed.map(\.0.addr).joined(separator: ", "))" + (isRelayed ? Self.relayNote : "")
             let unrouted: [Finding] = facts.unrouted.sorted().map {
                 Finding(.interception, .skipped, about: $0, "this machine has no route there")
             }
-            return routed.compactMap { Self.problem(of: $0, $1, mark: mark) }.limited()
+            return routed.compactMap { Self.problem(of: $0, $1, mark: facts.hasNodeNetwork ? nil : mark) }.limited()
                 .orIfEmpty(Finding(.interception, .ok, summary)) + unrouted
         }
     }
 
-    /// Only the controllers' own addresses can answer then, and one is enough.
-    private static func withoutInterception(_ addresses: [(ApiserverStatus, TLSOutcome)], lacking modules: [String]) -> Finding {
-        let answering: [String] = addresses.compactMap { if case .connected = $0.1 { $0.0.addr } else { nil } }
-        // A name is the control plane endpoint, which the kubelet dials.
-        if let name = addresses.map(\.0.addr).first(where: { HostPort($0)?.address == nil && !answering.contains($0) }) {
-            return Finding(
-                .interception, .fault, about: name, "does not answer, and the kernel lacks \(modules.joined(separator: " and "))",
-                remedy:
-                    "install what is missing, or give that name a controller's InternalIP in /etc/hosts, as gotunnelctl join does"
-            )
-        }
-        let reach: String = answering.isEmpty ? "at none of its addresses" : "at \(answering.joined(separator: ", "))"
-        return Finding(
-            .interception, answering.isEmpty ? .fault : .warning,
-            "is off, because the kernel lacks \(modules.joined(separator: " and ")); the apiserver answers \(reach)",
-            remedy: "install what is missing, or accept it with client.kubernetes.intercept_apiserver: false")
-    }
-
-    private static func problem(of apiserver: ApiserverStatus, _ outcome: TLSOutcome, mark: String) -> Finding? {
+    private static func problem(of apiserver: ApiserverStatus, _ outcome: TLSOutcome, mark: String?) -> Finding? {
         let (message, remedy): (String, String?)
         switch outcome {
         case _ where apiserver.problem != nil:
@@ -68,9 +54,15 @@ enum WorkerDiagnosis {
         case .unreachable(let reason) where apiserver.way == .tunnel:
             message = "that controller's apiserver does not answer through the node network: \(reason)"
             remedy = "run gotunnelctl doctor there; its apiserver has to run, and its firewall to admit this port from node_cidr"
+        case .unreachable(let reason) where apiserver.way == .redirected,
+            .handshakeFailed(let reason) where apiserver.way == .redirected:
+            message = "leads to \(apiserver.target ?? "a controller"), but no apiserver answers: \(reason)"
+            remedy = "run gotunnelctl doctor on the servers"
         case .unreachable(let reason):
             message = "does not reach the client: \(reason)"
-            remedy = "look for an input chain that does not accept \"meta mark & \(mark) == \(mark)\""
+            let packets: String =
+                mark.map { "\"meta mark & \($0) == \($0)\"" } ?? "what arrives on \(NodeNetworkSettings.interface)"
+            remedy = "look for an input chain that does not accept \(packets)"
         case .handshakeFailed(let reason):
             message = "intercepted, but no apiserver answers: \(reason)"
             remedy = "run gotunnelctl doctor on the servers"
@@ -80,7 +72,7 @@ enum WorkerDiagnosis {
         }
         var lead: Lead? = HostPort(apiserver.addr).flatMap { Lead(to: $0) }
         lead?.speaksTLS = true
-        if apiserver.way != .tunnel { lead?.interceptionMark = mark }
+        if apiserver.way == .intercepted { lead?.interceptionMark = mark }
         return Finding(.interception, .fault, about: apiserver.addr, message, remedy: remedy).with(lead?.suspecting(message))
     }
 

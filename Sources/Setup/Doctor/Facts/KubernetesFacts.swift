@@ -63,8 +63,8 @@ struct WorkerFacts: Sendable {
     }
 
     var interception: Interception
-    /// The kernel modules for lack of which the client does without interception.
-    var kernelLacks: [String] = []
+    /// Whether the node network takes the connections to the apiserver.
+    var hasNodeNetwork: Bool = false
     var kubelet: HostPort
     var kubeletOutcome: TLSOutcome
     /// The cluster has a Node of this worker's name. It is asked only if the kubelet does not answer.

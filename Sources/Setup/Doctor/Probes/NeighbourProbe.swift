@@ -6,6 +6,7 @@ import Intercept
 import Netlink
 import Provisioning
 import Settings
+import Support
 
 /// Looks at the machine's firewalls, routing rules, sysctls and CNI.
 struct NeighbourProbe {
@@ -45,6 +46,18 @@ struct NeighbourProbe {
         return facts
     }
 
+    /// A worker that has had interception keeps the rule for its mark until the next `firewall-sync`.
+    private var acceptableNeeds: [FirewallNeeds] {
+        let current: [FirewallNeeds] = [self.wider, self.needs]
+        guard self.role == .client, let intercept else { return current.withoutDuplicates() }
+        let intercepting: [FirewallNeeds] = current.map { needs in
+            var earlier: FirewallNeeds = needs
+            earlier.mark = intercept.mark
+            return earlier
+        }
+        return (current + intercepting).withoutDuplicates()
+    }
+
     /// Root also compares the saved rules, which count after a reboot.
     private func managers(_ listing: FirewallListing) async -> [NeighbourFacts.Firewall] {
         var found: [NeighbourFacts.Firewall] = []
@@ -53,9 +66,9 @@ struct NeighbourProbe {
             guard self.isRoot ? await firewall.isActive() : firewall.isActive(in: listing) else { continue }
             // A firewall that cannot be asked is reported as not prepared.
             let hasRules: Bool = firewall.hasRules(for: self.needs, in: listing)
-            var isPrepared: Bool = self.isRoot ? (try? await firewall.accepts(self.wider)) ?? false : hasRules && namesPorts
-            if self.isRoot, !isPrepared, self.needs != self.wider {
-                isPrepared = (try? await firewall.accepts(self.needs)) ?? false
+            var isPrepared: Bool = !self.isRoot && hasRules && namesPorts
+            for needs in self.acceptableNeeds where self.isRoot && !isPrepared {
+                isPrepared = (try? await firewall.accepts(needs)) ?? false
             }
             found.append(.init(name: firewall.name, isPrepared: isPrepared, lacksOnlyPorts: hasRules && !namesPorts))
         }

@@ -29,7 +29,7 @@ struct WorkerProbe {
         }
         // The machine's own state would not tell: `kubeadm reset` leaves the CNI's devices behind.
         if case .unreachable = facts.kubeletOutcome { facts.isNode = await self.callBack?.isNode() ?? false }
-        facts.kernelLacks = self.daemon.client?.kernelLacks ?? []
+        facts.hasNodeNetwork = self.daemon.client?.nodeNetwork.map { $0.role == .worker && !$0.isOnTrial } ?? false
         if case .addresses(let addresses) = facts.interception {
             facts.unrouted = Set(addresses.map(\.0.addr).filter(Self.lacksRoute))
         }
@@ -48,7 +48,9 @@ struct WorkerProbe {
         guard let status = self.daemon.client else {
             do {
                 // A dry run of the rules, which only root may make.
-                if self.isRoot { _ = try KernelRules(self.settings, hasIPv6: TransparentSocket.hasIPv6) }
+                if self.isRoot, self.settings.needsDiversion {
+                    _ = try KernelRules(self.settings, hasIPv6: TransparentSocket.hasIPv6)
+                }
                 return .unknown(self.daemon.absence)
             } catch {
                 return .unsupported("\(error)")

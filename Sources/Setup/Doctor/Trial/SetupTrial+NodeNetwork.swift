@@ -30,7 +30,7 @@ extension SetupTrial {
                 "this machine's firewall lets no overlay's packet leave for \(first); let it pass what leaves by "
                     + NodeNetworkSettings.interface, Lead(kind: .dns, address: first, port: AdmittedTraffic.overlayPorts[0]))
         }
-        // An intercepted connection is accepted on this machine, and never enters the device.
+        // A connection to the apiserver may go to another machine, or be accepted on this one.
         let intercepted: [HostPort] = network.apiservers.filter { $0.way != .tunnel }.compactMap { HostPort($0.addr) }
         return await targets.concurrentMap { await self.reach($0, from: network.trialSource, besides: intercepted) }.best
             ?? (hasWorkersAsTargets

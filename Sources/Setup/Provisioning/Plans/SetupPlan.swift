@@ -139,8 +139,12 @@ package struct SetupPlan: Sendable {
         let direct: HostPort? =
             record.nodeNetwork == nil || client?.kubernetes?.allowsDirectLinks == false
             ? nil : record.directListen.flatMap { HostPort($0) } ?? client?.listen
-        return FirewallNeeds(
+        var needs = FirewallNeeds(
             listen: listen ?? direct, intercepting: intercept, nodeNetwork: record.nodeNetwork == nil ? nil : existing.role)
+        // A Node that comes from an older mode goes on intercepting until its trial has passed.
+        let isIntercepting: Bool = FileChanges.exists("\(existing.stateDirectory)/\(InterceptSettings.markerFile)")
+        if intercept.includesApiserver, isIntercepting { needs.mark = intercept.mark }
+        return needs
     }
 
     /// - Parameter extra: these come just before the record.

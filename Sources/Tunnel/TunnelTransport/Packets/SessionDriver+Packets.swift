@@ -20,6 +20,7 @@ extension SessionDriver {
     /// Whether packets wait, here or in the socket.
     package var hasPacketBacklog: Bool { self.session.hasPacketBacklog || self.isLinkBlocked }
     package var isReadyForPackets: Bool { !self.isEnded && self.session.packetFitness(now: self.environment.now) == .ready }
+    package var roundTrip: Duration? { self.session.roundTrip }
     package var heartbeatInterval: Duration { self.session.heartbeatInterval }
     /// The two ends of the link's connection.
     package var socketAddresses: (local: SocketAddress, remote: SocketAddress)? { self.link?.socketAddresses }

@@ -378,13 +378,6 @@ package final class SessionDriver {
         self.resetStreams(self.locals.filter { isAffected($1.open, $1.isOpenedHere) }.keys.sorted(), .withdrawn)
     }
 
-    /// Resets the streams to `destination` whose local program has dialled one of the addresses that `isAffected` selects.
-    package func withdrawStreams(to destination: Destination, dialledAt isAffected: (SocketAddress?) -> Bool) {
-        self.finishSockets()
-        let affected = self.locals.filter { $1.destination == destination && isAffected($1.socket?.localAddress) }
-        self.resetStreams(affected.keys.sorted(), .withdrawn)
-    }
-
     func resetStreams(_ ids: [StreamID], _ code: ResetCode) {
         for id in ids {
             guard let stream = self.locals.removeValue(forKey: id) else { continue }

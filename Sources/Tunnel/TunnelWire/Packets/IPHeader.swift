@@ -19,6 +19,17 @@ package enum IPHeader: Equatable {
         }
     }
 
+    /// Nil for addresses of different families.
+    package init?(_ transport: IPProtocol, from source: PacketAddress, to destination: PacketAddress, payloadLength: Int) {
+        switch (source, destination) {
+        case (.ipv4(let source), .ipv4(let destination)):
+            self = .ipv4(IPv4Header(transport, from: source, to: destination, totalLength: IPv4Header.length + payloadLength))
+        case (.ipv6(let source), .ipv6(let destination)):
+            self = .ipv6(IPv6Header(transport, from: source, to: destination, totalLength: IPv6Header.length + payloadLength))
+        default: return nil
+        }
+    }
+
     /// Options and extension headers have to be in place.
     package func write(to bytes: UnsafeMutableRawBufferPointer, at offset: Int = 0) {
         switch self {

@@ -5,6 +5,7 @@ package struct TCPHeader {
         static let syn = Flags(rawValue: 0x02)
         static let rst = Flags(rawValue: 0x04)
         static let psh = Flags(rawValue: 0x08)
+        static let ack = Flags(rawValue: 0x10)
         static let cwr = Flags(rawValue: 0x80)
 
         let rawValue: UInt8
@@ -14,9 +15,9 @@ package struct TCPHeader {
     package static let checksumOffset: Int = 16
 
     /// The source's, then the destination's.
-    private(set) var ports: UInt32 = 0
+    var ports: UInt32 = 0
     var sequence: UInt32 = 0
-    private var acknowledgement: UInt32 = 0
+    var acknowledgement: UInt32 = 0
     /// The value is in the upper four bits.
     private var dataOffset: UInt8 = 5 << 4
     var flags: Flags = []
