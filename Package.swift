@@ -413,8 +413,8 @@ let package = Package(
             "TunnelServerTests",
             [
                 "Addresses", "AdminModel", "ClusterAPI", "ClusterCore", "ClusterRecords", "ClusterRuntime", "Daemon", "Enrolment",
-                "Identity", "Intercept", "Kubernetes", "NodeNetwork", "ServerFiles", "Settings", "StateFiles", "Support",
-                "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
+                "Identity", "Instruments", "Intercept", "Kubernetes", "NodeNetwork", "ServerFiles", "Settings", "StateFiles",
+                "Support", "Systemd", "TunnelServer", "TunnelSession", "TunnelTransport", "TunnelWire", "Logging", "NIOCore",
             ]),
         tests(
             "TunnelPacketsTests",

@@ -67,6 +67,19 @@ tests:
             exp_annotations: {summary: "w1 has no link to any server"}
   - interval: 1m
     input_series:
+      - {series: 'gotunnel_client_links_lost_total{job="a",instance="c1",client="w1"}', values: 0x15 1 1 2 2 3 3 4x20}
+      - {series: 'gotunnel_client_links_lost_total{job="a",instance="c2",client="w1"}', values: 0x15 1 1 2 2 3 3 4x20}
+      - {series: 'gotunnel_client_links_lost_total{job="a",instance="c1",client="w2"}', values: 9x15 10x26}
+    alert_rule_test:
+      - {eval_time: 21m, alertname: GotunnelClientFlapping}
+      - eval_time: 22m
+        alertname: GotunnelClientFlapping
+        exp_alerts:
+          - exp_labels: {job: a, client: w1, severity: warning}
+            exp_annotations: {summary: "w1 keeps losing its link"}
+      - {eval_time: 35m, alertname: GotunnelClientFlapping}
+  - interval: 1m
+    input_series:
       - {series: 'gotunnel_service_healthy{job="a",instance="c1",service="apiserver"}', values: 1x9 0x20}
     alert_rule_test:
       - {eval_time: 11m, alertname: GotunnelServiceUnhealthy}

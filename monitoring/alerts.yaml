@@ -32,6 +32,11 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.client }} has no link to any server"}
+      # One outage breaks a worker's links with several servers, so their counts are not added.
+      - alert: GotunnelClientFlapping
+        expr: max by (job, client) (increase(gotunnel_client_links_lost_total[15m])) > 3.5
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.client }} keeps losing its link"}
       - alert: GotunnelNoRedundancy
         expr: max by (job, machine, risk) (gotunnel_machine_risk{risk=~"redundancy|quorum"}) == 1
         for: 10m

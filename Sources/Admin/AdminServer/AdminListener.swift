@@ -45,7 +45,8 @@ package struct AdminListener: Sendable {
     }
 
     /// Binds a TCP address for the read-only endpoints. With port 0, the system chooses one.
-    package static func tcp(_ address: HostPort) throws -> AdminListener {
+    /// - Parameter key: begins the message of a failure.
+    package static func tcp(_ address: HostPort, key: String = "admin") throws -> AdminListener {
         let host: String = address.host.description
         let socketAddress: SocketAddress
         do {
@@ -55,14 +56,14 @@ package struct AdminListener: Sendable {
         }
         let flags = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
         let descriptor = socket(socketAddress.protocol == .inet6 ? AF_INET6 : AF_INET, flags, 0)
-        guard descriptor >= 0 else { throw failure("cannot open a socket for", "\(address)", errno) }
+        guard descriptor >= 0 else { throw failure("cannot open a socket for", "\(address)", errno, key: key) }
         var on: CInt = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, socklen_t(MemoryLayout<CInt>.size))
         let bound = socketAddress.withSockAddr { bind(descriptor, $0, socklen_t($1)) }
         guard bound == 0, listen(descriptor, 64) == 0 else {
             let code = errno
             close(descriptor)
-            throw failure("cannot listen at", "\(address)", code)
+            throw failure("cannot listen at", "\(address)", code, key: key)
         }
         let place: String = ListeningSocket.address(of: descriptor).flatMap(Self.hostAndPort) ?? "\(address)"
         return AdminListener(descriptor: descriptor, place: place, allowsActions: false, file: nil, host: host)
@@ -107,10 +108,10 @@ package struct AdminListener: Sendable {
         removeFile()
     }
 
-    private static func failure(_ what: String, _ place: String, _ code: CInt) -> AdminListenerError {
+    private static func failure(_ what: String, _ place: String, _ code: CInt, key: String = "admin") -> AdminListenerError {
         let hint = code == EADDRINUSE ? "; another process is using it: stop that process, or choose another address" : ""
         return AdminListenerError(
-            description: "admin: \(what) \(PrintableText.clean(place)): \(UnixSocket.text(code))\(hint)",
+            description: "\(key): \(what) \(PrintableText.clean(place)): \(UnixSocket.text(code))\(hint)",
             exitCode: code == EADDRINUSE ? 75 : 69)
     }
 

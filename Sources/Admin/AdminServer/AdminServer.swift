@@ -19,6 +19,9 @@ package struct AdminServer: Service {
     private let responder: @Sendable (AdminListener) -> RouterResponder<BasicRequestContext>
     private let listeners: [AdminListener]
     private var late: @Sendable () async -> AdminListener? = { nil }
+    /// What the log calls it.
+    private var subject: String = "admin API"
+    private var admits: @Sendable (SocketAddress?) -> Bool = { _ in true }
     private let limits: AdminLimits
     private let logger: Logger
 
@@ -55,6 +58,24 @@ package struct AdminServer: Service {
         self.logger = logger
     }
 
+    /// Serves `/metrics` and nothing else.
+    /// - Parameter admits: gets each caller's address. One that it refuses is closed unread, and takes no other's place.
+    package init(
+        metrics registry: MetricsRegistry, listener: AdminListener, admits: @escaping @Sendable (SocketAddress?) -> Bool,
+        logger: Logger
+    ) {
+        self.responder = { _ in
+            let router = Router(context: BasicRequestContext.self, options: .autoGenerateHeadEndpoints)
+            router.get("/metrics") { _, _ in Response.text(registry.exposition(), type: Exposition.contentType) }
+            return router.buildResponder()
+        }
+        self.listeners = [listener]
+        self.subject = "metrics port"
+        self.admits = admits
+        self.limits = AdminLimits()
+        self.logger = logger
+    }
+
     /// Serves until the task is cancelled or a graceful shutdown begins, then closes the listeners and removes their files.
     package func run() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -80,15 +101,15 @@ package struct AdminServer: Service {
             let server = try await ServerBootstrap(group: group)
                 .childChannelOption(ChannelOptions.allowRemoteHalfClosure, value: true)
                 .bind(listener.descriptor) { channel -> EventLoopFuture<HTTP1Channel.Value> in
-                    guard open.admit(channel) else {
+                    guard admits(channel.remoteAddress), open.admit(channel) else {
                         return channel.close().flatMap { channel.eventLoop.makeFailedFuture(ChannelError.eof) }
                     }
                     return http.setup(channel: channel, logger: logger).map { waiting.add($0) }
                 }
-            logger.info("admin API is listening", metadata: ["place": "\(listener.place)"])
+            logger.info("\(subject) is listening", metadata: ["place": "\(listener.place)"])
             await untilShutdown(of: server.channel, Task { try await accept(from: server, http, waiting) })
         } catch {
-            logger.error("admin API cannot listen", metadata: ["place": "\(listener.place)", "error": "\(error)"])
+            logger.error("\(subject) cannot listen", metadata: ["place": "\(listener.place)", "error": "\(error)"])
         }
     }
 
@@ -134,7 +155,7 @@ package struct AdminServer: Service {
             listener.close(promise: nil)
         }
         if case .failure(let error) = result {
-            logger.error("admin API has stopped", metadata: ["error": "\(error)"])
+            logger.error("\(subject) has stopped", metadata: ["error": "\(error)"])
         }
     }
 

@@ -22,6 +22,8 @@ package enum Exposition {
             out += "\(name)\(braced(labels)) \(counter.value)\n"
         case .gauge(let gauge):
             out += "\(name)\(braced(labels)) \(number(gauge.value))\n"
+        case .reading(let value):
+            out += "\(name)\(braced(labels)) \(number(value))\n"
         case .histogram(let histogram):
             let (counts, sum) = histogram.snapshot
             var running: UInt64 = 0

@@ -18,6 +18,7 @@ package final class MetricsRegistry: Sendable {
         case counter(Counter)
         case gauge(Gauge)
         case histogram(Histogram)
+        case reading(Double)
     }
 
     /// One metric with all its series; the key of a series is its rendered labels, which makes the order of the text
@@ -90,6 +91,15 @@ package final class MetricsRegistry: Sendable {
     /// Runs `body` before each exposition, for values that are cheaper to read than to keep up to date. It must not block.
     package func onScrape(_ body: @escaping @Sendable () -> Void) {
         state.withLock { $0.collectors.append(body) }
+    }
+
+    /// Replaces all series of a counter or gauge whose values are kept elsewhere. `maximumSeries` does not apply, so the caller
+    /// must bound their number.
+    package func replace(_ name: String, _ kind: Kind, help: String, with readings: [(labels: Labels, value: Double)]) {
+        var family = Family(kind: kind, help: help)
+        for (labels, value) in readings { family.series[MetricText.labels(labels)] = .reading(value) }
+        let name: String = MetricText.metricName(name)
+        state.withLock { [family] in $0.families[name] = family }
     }
 
     /// Removes one series, for a label value that will not come back.

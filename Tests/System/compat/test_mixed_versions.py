@@ -4,10 +4,13 @@ import json
 from itertools import combinations_with_replacement, product
 
 import pytest
+from tunnelkit.commands import attempt
 from tunnelkit.machines import Machine
 from tunnelkit.traffic import Echo
 
 from .steps import ADDRESSED, check_address, check_client, check_peers_are_healthy, start_client, start_servers
+
+NEW_SETTINGS = ["metrics: {port: 17090}"]
 
 
 def take_lead(cluster, member):
@@ -39,6 +42,15 @@ def check_enrolment(cluster, versions, member, old_servers):
         assert stored == 2 if old_servers else stored >= 2, server.name
 
 
+def check_new_settings_wait(cluster, versions, member):
+    """An old server could not read them, and would admit no client."""
+    path = cluster.plan.directory / "settings.yaml"
+    for text in NEW_SETTINGS:
+        path.write_text(text)
+        result = attempt(versions.new / "gotunnelctl", "settings", "apply", path, "--yes", "--socket", member.admin.path)
+        assert "upgrade every controller first" in result.stderr, text
+
+
 @pytest.mark.parametrize("servers", list(combinations_with_replacement(["old", "new"], 3)), ids="-".join)
 def test_servers_and_clients_in_every_mix(cluster, versions, servers):
     """An old and a new client at a server of each version, registered while a server of that version leads."""
@@ -64,6 +76,8 @@ def test_servers_and_clients_in_every_mix(cluster, versions, servers):
     if "new" in holders:
         old_servers = [member.name for member, version in server_versions.items() if version == "old"]
         check_enrolment(cluster, versions, holders["new"], old_servers)
+        if old_servers:
+            check_new_settings_wait(cluster, versions, holders["new"])
     check_peers_are_healthy(cluster)
 
 

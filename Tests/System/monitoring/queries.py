@@ -3,10 +3,12 @@
 import json
 import re
 
+from tunnelkit.plan import CLIENT_NAME
+
 from support import ROOT
 
 MONITORING = ROOT / "monitoring"
-VARIABLES = {"$job": "gotunnel", "$instance": ".*", "$__rate_interval": "1m"}
+VARIABLES = {"$job": "gotunnel", "$instance": ".*", "$worker": CLIENT_NAME, "$__rate_interval": "1m"}
 NEEDS_MORE = {
     "gotunnel_watchdog_margin_ratio",
     "gotunnel_certificate_expiry_timestamp_seconds",

@@ -43,6 +43,7 @@ extension SharedSettings {
                 workers: redundancy.value("workers", .boolean) ?? true, quorum: redundancy.value("quorum", .boolean) ?? true)
             redundancy.finish()
         }
+        self.metrics = section.section("metrics").flatMap(MetricsSettings.decode)
         if let exposures = section.section("exposures") {
             self.ports = exposures.list("ports", .portRange)?.map(\.value)
             self.allowBind = exposures.list("allow_bind", .ipAddress)?.map(\.value)

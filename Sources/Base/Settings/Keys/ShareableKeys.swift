@@ -27,7 +27,7 @@ enum ShareableKeys {
         kubernetes.interfaces.pods kubernetes.interfaces.containers kubernetes.interfaces.lan kubernetes.interfaces.outside
         egress.socket egress.allow_uids egress.addr egress.client_names egress.direct
         server_addr server_addrs passive listen links server_name source_address interface addresses routes
-        remote_doctor redundancy.workers redundancy.quorum
+        remote_doctor redundancy.workers redundancy.quorum metrics.port metrics.allow_from
         local_ports remote_port health_check_interval heartbeat_interval heartbeat_timeout
         forwards.listen forwards.service forwards.protocol
         exposures.bind exposures.allow_bind exposures.ports exposures.name exposures.target exposures.remote_port

@@ -26,6 +26,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var distribution: Distribution?
     /// `redundancy`.
     package var redundancy: Redundancy?
+    /// `metrics`.
+    package var metrics: MetricsSettings?
 
     /// What should outlast the loss of one controller. The two are apart, so that accepting two voters hides nothing about workers.
     package struct Redundancy: Sendable, Equatable {

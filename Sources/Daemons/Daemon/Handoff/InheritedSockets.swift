@@ -21,6 +21,8 @@ package struct SocketRole: RawRepresentable, Hashable, Sendable {
     package static let admin = SocketRole(rawValue: "admin")
     /// The admin API's TCP address.
     package static let adminTCP = SocketRole(rawValue: "admin-tcp")
+    /// A server's `metrics.port`.
+    package static let metrics = SocketRole(rawValue: "metrics")
     /// The egress listener's Unix socket; `FileDescriptorName=egress`.
     package static let egress = SocketRole(rawValue: "egress")
     /// The egress listener's TCP address.

@@ -53,6 +53,7 @@ struct SettingsAdmin: AdminClusterSettings {
         if let key = settings.keyOfThisVersion, let older = self.directory.server(before: "0.9.0") {
             throw AdminError(409, "\(older) does not know \(key), and would admit no client: upgrade every controller first")
         }
+        if let conflict = settings.metrics?.conflict(with: self.settings.current) { throw AdminError(422, conflict) }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}
@@ -100,6 +101,7 @@ extension SharedSettings {
     /// A key that 0.8.0 cannot read; nil if there is none.
     fileprivate var keyOfThisVersion: String? {
         if self.isolatedNodes != nil { return "isolated_nodes" }
+        if self.metrics != nil { return "metrics" }
         if self.services.contains(where: { $0.mappedBy != nil }) { return "mapped_by" }
         return (self.clients ?? []).contains { $0.nodeNetwork != nil } ? "node_network" : nil
     }

@@ -128,6 +128,7 @@ extension SharedSettings {
         if self.directLinks ?? false { keys.append("direct_links") }
         if self.podPorts ?? false { keys.append("pod_ports") }
         if !(self.lanHosts ?? []).isEmpty { keys.append("lan_hosts") }
+        if self.metrics != nil { keys.append("metrics") }
         return keys
     }
 }

@@ -11,6 +11,8 @@ struct SessionSample: Sendable {
     var address: String
     /// The traffic since the previous reading.
     var traffic = WorkerHistory.Traffic()
+    /// Also since the previous reading.
+    var line = LineCounts()
     /// Nil if the session has ended, or does not hold the name.
     var link: WorkerLink?
     /// The client was there a moment ago.
@@ -41,6 +43,8 @@ struct FleetLedger {
         var lastFindings: [DaemonReport.Finding] = []
         /// The version and the address of the session here.
         var description: (version: String, address: String)?
+        /// What this process has counted itself.
+        var counted = WorkerSeries.Reading()
         var listedAt: UInt64
         /// It has been refused for its version, and is listed until then even if it is not enrolled.
         var refusedUntil: UInt64 = 0
@@ -154,6 +158,9 @@ struct FleetLedger {
         var entry = self.entries[sample.name] ?? Entry(listedAt: now)
         let before = entry.history
         if sample.traffic != WorkerHistory.Traffic() { entry.history.add(sample.traffic, at: self.server) }
+        entry.counted.traffic = entry.counted.traffic + sample.traffic
+        entry.counted.line.add(sample.line)
+        if let link = sample.link { entry.counted.roundTrip = link.roundTrip }
         entry.refusedUntil = sample.isOutdated ? now + Self.refusalRetention : 0
         let isNew = entry.description.map { $0 != (sample.version, sample.address) } ?? true
         // A backup must not take the place of the holder.
@@ -235,6 +242,19 @@ struct FleetLedger {
     private func isOffline(_ name: String) -> Bool {
         guard let entry = self.entries[name] else { return true }
         return !entry.isOnline
+    }
+
+    /// The workers that get metrics of their own. Changes with `revision`, and as time passes.
+    var exported: (names: [String], omitted: Int) {
+        WorkerSeries.choose(enrolled: self.enrolled, others: Set(self.listed).union(self.lost.keys))
+    }
+
+    func reading(of name: String) -> WorkerSeries.Reading {
+        guard let entry = self.entries[name] else { return WorkerSeries.Reading() }
+        var reading: WorkerSeries.Reading = entry.counted
+        reading.isOnline = entry.isOnline
+        if !(entry.links[self.server]?.isAttached ?? false) { reading.roundTrip = 0 }
+        return reading
     }
 
     /// Each listed worker has one.

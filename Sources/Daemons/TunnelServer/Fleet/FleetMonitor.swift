@@ -34,6 +34,9 @@ actor FleetMonitor {
     /// A scrape cannot wait for this actor.
     nonisolated let missing = Live<Set<String>>([])
     private let busiestPaths = Live<[PathRow]>([])
+    private let workerSeries = Live(WorkerSeries())
+    /// Kept, because choosing them sorts the whole fleet.
+    private var exported: (names: [String], omitted: Int) = ([], 0)
     /// Of this server, and of the peers that answer.
     private var reports: [ServerName: DaemonReport] = [:]
     private var peerClocks: [ServerName: RemoteClock] = [:]
@@ -95,6 +98,9 @@ actor FleetMonitor {
             self.risks.replace(
                 with: self.ledger.findings.merging(ofServers, uniquingKeysWith: +).mapValues { Set($0.compactMap(\.risk)) })
             self.busiestPaths.replace(with: PathGauges.selection(of: self.currentPaths, now: .now()))
+            let readings: [String: WorkerSeries.Reading] = Dictionary(
+                uniqueKeysWithValues: self.exported.names.map { ($0, self.ledger.reading(of: $0)) })
+            self.workerSeries.replace(with: WorkerSeries(readings: readings, omitted: self.exported.omitted))
             self.routing.nodes?.legs.replace(
                 with: RelayLegs(ofWorkers: self.ledger.legs, betweenServers: self.legsBetweenServers))
             self.ledger.presenceChanges.log(to: self.logger)
@@ -113,6 +119,7 @@ actor FleetMonitor {
         let atRisk = GaugeFamily(
             "gotunnel_machine_risk", help: "1 for a fault that waits for a machine's restart or a controller's loss.",
             in: registry)
+        registry.onScrape { [workerSeries, unowned registry] in workerSeries.current.export(to: registry) }
         registry.onScrape { [missing, busiestPaths, risks, store, routing = self.routing] in
             atRisk.set(risks.current.flatMap { machine, own in own.map { ([("machine", machine), ("risk", $0.rawValue)], 1) } })
             paths.set(busiestPaths.current)
@@ -200,7 +207,10 @@ actor FleetMonitor {
         if isSweep { self.sweptAt = .now }
         // A later update may have finished first. No event would then correct what these older samples have overwritten.
         if number != self.updatesBegun { self.sweptAt = nil }
-        if isSweep || self.ledger.revision != revision { self.missing.replace(with: self.ledger.missing) }
+        if isSweep || self.ledger.revision != revision {
+            self.missing.replace(with: self.ledger.missing)
+            self.exported = self.ledger.exported
+        }
         let ledger = self.ledger
         let settings = self.settings.current
         let policy: AccessPolicy = self.rules.current.policy

@@ -24,6 +24,8 @@ struct ServerReporter: Sendable {
     let restartRisks = Live<[DaemonReport.Finding]>([])
     /// What the `FleetMonitor` has found about the quorum and this server's clock.
     let clusterRisks = Live<[DaemonReport.Finding]>([])
+    /// See `MetricsListener`.
+    let metricsProblem = Live<String?>(nil)
 
     /// The findings for which the status has no key of its own.
     var machineFindings: [DaemonReport.Finding] {
@@ -33,7 +35,9 @@ struct ServerReporter: Sendable {
             .init(
                 "cluster secret", "the removed controller \($0) still knows it; repeat gotunnelctl remove \($0), which says why")
         }
-        return self.restartRisks.current + self.clusterRisks.current + leadership + secret
+        let metrics: [DaemonReport.Finding] = self.metricsProblem.current.map { [.init("cluster settings", $0)] } ?? []
+        let own: [DaemonReport.Finding] = leadership + secret + metrics
+        return self.restartRisks.current + self.clusterRisks.current + own
             + MachineFindings.current(
                 network: self.nodeDevice?.report.status, budget: self.budget, certificates: self.certificates)
     }

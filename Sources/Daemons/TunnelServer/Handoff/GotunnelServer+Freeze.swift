@@ -34,6 +34,7 @@ extension GotunnelServer {
         let clusterState: [UInt8] = await self.cluster.pause(within: PeerSession.restartWindow)
         self.dialer.post { $0.stop() }
         if let link = await self.listener.freeze() { listeners.append(link) }
+        if let metrics = self.metricsListener.freeze() { listeners.append(metrics) }
         listeners += await self.loops.map { $0.ports.freeze() }.flatMap { $0 }
         // Ports inherited for clients that have not come back since the last handoff.
         for (role, socket) in self.shared.inherited?.sockets.takeRest() ?? [:] {

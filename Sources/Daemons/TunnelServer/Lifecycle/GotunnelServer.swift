@@ -21,6 +21,7 @@ package final class GotunnelServer: Service {
     let loops: PerLoop<ServerLoop>
     let cluster: ServerCluster
     let listener: LinkListener
+    let metricsListener: MetricsListener
     let dialer: NIOLoopBound<WorkerDialer>
     let egress: EgressListeners
     let interception: ServerInterception
@@ -104,6 +105,7 @@ package final class GotunnelServer: Service {
         self.reloader = parts.reloader(
             access: self.access, links: links, egress: egress, cluster: self.cluster, announcer: self.announcer)
         self.fleet = parts.fleetMonitor(enrolment: self.enrolment, reloader: self.reloader)
+        self.metricsListener = parts.metricsListener(reporter: self.fleet.reporter)
         self.kubernetes = parts.kubernetesSync()
         self.listener = LinkListener(links, settings: shared.settings)
         self.dialer = try await parts.workerDialer(links)
@@ -131,6 +133,7 @@ package final class GotunnelServer: Service {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.shared.services.run(group: self.group) }
             tasks.addTask { await self.watchKubernetes() }
+            tasks.addTask { await self.metricsListener.run() }
             tasks.addTask { await ApiserverFollower(self.shared)?.run(group: self.group) }
             tasks.addTask { await cancelWhenGracefulShutdown { await self.enrolment.maintainRecords() } }
             tasks.addTask { await MoveKeeper(shared: self.shared, writer: self.enrolment.writer).run() }

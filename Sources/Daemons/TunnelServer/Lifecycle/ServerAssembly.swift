@@ -90,6 +90,12 @@ struct ServerAssembly {
             reporter: reporter)
     }
 
+    func metricsListener(reporter: ServerReporter) -> MetricsListener {
+        MetricsListener(
+            settings: self.shared.settings, clusterSettings: self.shared.clusterSettings, problem: reporter.metricsProblem,
+            inherited: self.shared.inherited?.sockets, logger: self.shared.logger)
+    }
+
     func kubernetesSync() -> KubernetesSync {
         KubernetesSync(
             table: self.shared.routing, metrics: self.shared.egressMetrics, stateDirectory: self.settings.stateDirectory,

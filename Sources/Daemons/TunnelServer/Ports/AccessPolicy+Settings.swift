@@ -8,11 +8,16 @@ extension AccessPolicy {
     init(_ settings: ServerSettings, cluster: SharedSettings) {
         let merged: ServerSettings = settings.addingServices(of: cluster)
         let localHosts: Set<Addresses.Host> = Addresses.Host.ofThisMachine
+        var protected: [UInt16: String] = merged.protectedPorts(localHosts: localHosts)
+        var exempt: [UInt16: String] = merged.exemptClients(localHosts: localHosts)
+        if let port = cluster.metrics.map({ UInt16(clamping: $0.port) }) {
+            protected[port] = "the controllers' metrics"
+            exempt[port] = nil
+        }
         self.init(
             entries: settings.clients?.map(Entry.init), ports: settings.exposures.ports?.map(\.wireRange),
             cluster: Layer(entries: cluster.clients?.map(Entry.init), ports: cluster.ports?.map(\.wireRange)),
-            protectedPorts: merged.protectedPorts(localHosts: localHosts),
-            exemptClients: merged.exemptClients(localHosts: localHosts))
+            protectedPorts: protected, exemptClients: exempt)
     }
 }
 

@@ -69,6 +69,7 @@ final class ClientSession: SessionDelegate {
     private var sampled: WorkerHistory.Traffic
     /// What the client has reported of its direct links since the last sample.
     private var direct = WorkerHistory.Traffic()
+    private var line = LineCounter()
     private var report = DaemonReport()
     private var clock: RemoteClock?
     /// Whether another server forwards its last link.
@@ -181,13 +182,20 @@ final class ClientSession: SessionDelegate {
         link.details.report =
             own.isEmpty ? self.report : DaemonReport(findings: own + self.report.findings, paths: self.report.paths)
         link.details.isForwarded = self.isForwarded
+        if let tcp = self.driver.lossReading { self.line.read(segments: tcp.segments, retransmissions: tcp.retransmissions) }
         return SessionSample(
             name: self.name, version: self.software, address: self.address,
             traffic: direct
                 + .init(
                     received: total.received - min(total.received, before.received),
                     sent: total.sent - min(total.sent, before.sent)),
-            link: self.holdsName ? link : nil, isSeen: state.isAttached)
+            line: self.line.take(), link: self.holdsName ? link : nil, isSeen: state.isAttached)
+    }
+
+    /// Call this before a new link takes the place of the present one, whose loss the client may have noticed first.
+    func noteReplacement(by peer: AuthenticatedPeer) {
+        // A client leaves a forwarded link of its own accord.
+        if self.driver.isAttached, !self.isForwarded || peer.isForwarded { self.line.linkLost() }
     }
 
     /// What the client cannot see by itself.
@@ -226,6 +234,7 @@ final class ClientSession: SessionDelegate {
         self.address = peer.address
         self.software = peer.hello.software
         self.linkedSince = peer.since
+        self.line.linkBegan()
         self.isForwarded = peer.isForwarded
         self.tokenID = peer.token?.id
         self.key = peer.token?.key
@@ -412,6 +421,8 @@ final class ClientSession: SessionDelegate {
         self.route?.localLost()
         self.routing.setLinked(false)
         self.hasTimedOut = cause == .silent || self.isLate
+        let isUpgrade: Bool = if case .closedByPeer(let close) = cause { close.code == .restarting } else { false }
+        if !isUpgrade { self.line.linkLost() }
         self.dependencies.logger.info("client lost its link", metadata: self.logMetadata.merging(["cause": "\(cause)"]) { $1 })
     }
 

@@ -116,6 +116,7 @@ final class SessionTable: ClientSessionProvider {
         if let old = sessions.first(where: { $0.installation == hello.installation }) {
             guard peer.since >= old.linkedSince else { return .refuse(.overtaken) }
             let isSame = old.instance == hello.instance
+            old.noteReplacement(by: peer)
             // Removed first, so that its end does not promote a backup.
             self.names.remove(old)
             old.driver.end(
@@ -164,6 +165,7 @@ final class SessionTable: ClientSessionProvider {
             guard session.routing.nodeAddress != nil else { return .refuse(Close(.busy, "the session carries no packets")) }
             return .lane(of: session.driver, id: session.id, secret: session.secret)
         }
+        session.noteReplacement(by: peer)
         session.driver.detachLink()
         session.resumed(by: peer, credential)
         self.names.review(session.name, linking: session)

@@ -90,6 +90,9 @@ extension SessionDriver {
         return link.lossWatch?.percentage
     }
 
+    /// The counts of the present link when `measureLoss` last read them.
+    package var lossReading: LinkReading? { self.link?.lossWatch?.last }
+
     func meterIfBusy() {
         guard self.busyWatch.isBusy(bytes: self.linkBytes, now: self.environment.now), self.carrier == .main else { return }
         self.makeMetering().start(for: self)
