@@ -28,7 +28,7 @@ import TunnelWire
         #expect(self.table.listener(on: 20_053) == nil)
         self.register("w2", ListenerOptions())
         #expect(
-            self.table.listener(on: self.udp)?.holder.client == "w1" && self.table.listener(on: 20_053)?.holder.client == "w2")
+            self.table.listener(on: self.udp)?.holder?.client == "w1" && self.table.listener(on: 20_053)?.holder?.client == "w2")
         let conflict = self.table.conflict(on: self.udp, for: PortHolder(client: "w2", exposure: "x"))
         #expect(conflict == "port 20053/udp belongs to exposure dns of client w1")
     }

@@ -28,23 +28,28 @@ final class ServerLoop {
         let tables = PerLoop<SessionTable>()
         let relays = PerLoop<RelayService>()
         let pinger = WorkerPinger(directory: shared.directory, sessions: tables, relays: relays)
+        let environments = PerLoop<TransportEnvironment>()
+        let sharedPorts = SharedPorts(
+            directory: shared.directory, offline: shared.missingWorkers, sessions: tables, environments: environments)
         var made: [NIOLoopBound<ServerLoop>] = []
         for (index, eventLoop) in eventLoops.enumerated() {
             let loop = eventLoop.submit {
                 NIOLoopBound(
-                    ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, pinger, tables), eventLoop: eventLoop)
+                    ServerLoop(on: eventLoop, index: index, of: eventLoops.count, shared, pinger, tables, sharedPorts),
+                    eventLoop: eventLoop)
             }
             made.append(try await loop.get())
         }
         loops.fill(with: made)
         tables.fill(with: await loops.bound { $0.sessions })
         relays.fill(with: await loops.bound { $0.relay })
+        environments.fill(with: await loops.bound { $0.environment })
         return (loops, pinger)
     }
 
     private init(
         on eventLoop: any EventLoop, index: Int, of count: Int, _ shared: SharedState, _ pinger: WorkerPinger,
-        _ tables: PerLoop<SessionTable>
+        _ tables: PerLoop<SessionTable>, _ sharedPorts: SharedPorts
     ) {
         let rules = shared.rules
         let directory = shared.directory
@@ -65,7 +70,8 @@ final class ServerLoop {
         self.routes = ClientRoutes(directory: directory, environment: environment, peers: peers)
         self.ports = LoopPorts(
             rules: rules, directory: directory, inherited: shared.inherited?.sockets, environment: environment, logger: logger,
-            callers: shared.callers, isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
+            callers: shared.callers, sharedPorts: sharedPorts,
+            isHome: { Placement.loop(key: Placement.key(client: $0), count: count) == index })
         weak var packets: PacketSwitch?
         self.sessions = SessionTable(
             instance: shared.instance, admission: shared.admission,

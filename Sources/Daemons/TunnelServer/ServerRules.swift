@@ -19,6 +19,7 @@ struct ServerRules: Sendable {
     var streamsPerTarget: Int
     /// Where mapped ports listen.
     var bind: BindPolicy
+    var portShares: [PortShare]
     /// The longest a dial to a target may take.
     var dialTimeout: Duration
     /// New client sessions get this configuration.
@@ -44,6 +45,7 @@ struct ServerRules: Sendable {
         self.maximumClients = settings.limits.clients
         self.streamsPerTarget = settings.limits.streamsPerTarget ?? TargetConnections.defaultLimit
         self.bind = BindPolicy(settings.exposures, cluster: cluster.allowBind)
+        self.portShares = cluster.portShares ?? []
         self.dialTimeout = settings.dialTimeout
         self.session = SessionConfiguration()
         self.session.setReplayBuffer(settings.replayBuffer)
@@ -59,6 +61,11 @@ struct ServerRules: Sendable {
     /// - Parameter address: where its port listens; nil for the default.
     func access(to exposure: String, port: RequestedPort, bind address: String?, of client: String) -> AccessDecision {
         let access = self.policy.mayExpose(name: exposure, port: port, client: client)
-        return access.isAllowed ? self.bind.access(to: address) : access
+        guard access.isAllowed else { return access }
+        if case .fixed(let number) = port, self.portShares.exclude(client, from: number) {
+            let remedy: String = "choose another, or add this client to exposures.shared in the cluster settings"
+            return .refused("mapped port \(number) is for the clients that share it: \(remedy)")
+        }
+        return self.bind.access(to: address)
     }
 }

@@ -35,6 +35,8 @@ final class SharedState: Sendable {
     let split = Live(SplitVerdict())
     let enrolment: RecordStore
     let fleetInbox = FleetInbox()
+    /// The `FleetMonitor` keeps it.
+    let missingWorkers = Live<Set<String>>([])
     let inquiries = PendingInquiries()
     let relief = Mutex(MemoryRelief())
     let metrics = TransportMetrics()
@@ -56,6 +58,7 @@ final class SharedState: Sendable {
         self.services = ServiceRegistry(settings.addingServices(of: applied.settings).services, logger: logger)
         self.cluster = cluster
         self.directory = ClusterDirectory(name: settings.name) { cluster.post($0) }
+        self.directory.setPortShares(applied.settings.portShares ?? [])
         self.servers = ServerList(
             settings.announcedServers([]), directory: self.directory, watcher: routing.watcher,
             clusterSettings: self.clusterSettings)

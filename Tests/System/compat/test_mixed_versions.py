@@ -10,7 +10,7 @@ from tunnelkit.traffic import Echo
 
 from .steps import ADDRESSED, check_address, check_client, check_peers_are_healthy, start_client, start_servers
 
-NEW_SETTINGS = ["metrics: {port: 17090}"]
+NEW_SETTINGS = ["metrics: {port: 17090}", "exposures: {shared: [{ports: [20080], clients: [w1]}]}"]
 
 
 def take_lead(cluster, member):

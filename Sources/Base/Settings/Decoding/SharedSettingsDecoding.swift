@@ -47,6 +47,7 @@ extension SharedSettings {
         if let exposures = section.section("exposures") {
             self.ports = exposures.list("ports", .portRange)?.map(\.value)
             self.allowBind = exposures.list("allow_bind", .ipAddress)?.map(\.value)
+            self.portShares = PortShare.list(in: exposures)
             exposures.finish()
         }
         if let kubernetes = section.section("kubernetes") {
@@ -74,7 +75,7 @@ extension SharedSettings {
         case "allow_ports", "direct_links", "pod_ports", "prefer_networks", "avoid_networks", "lan_hosts", "distribution",
             "isolated_nodes":
             "kubernetes:"
-        case "ports", "allow_bind": "exposures:"
+        case "ports", "allow_bind", "shared": "exposures:"
         default: nil
         }
     }

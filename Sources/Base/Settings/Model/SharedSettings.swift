@@ -10,6 +10,8 @@ package struct SharedSettings: Sendable, Equatable {
     package var clients: [ClientPolicy]?
     package var ports: [PortRange]?
     package var allowBind: [IPAddress]?
+    /// `exposures.shared`.
+    package var portShares: [PortShare]?
     /// `kubernetes.allow_ports`; nil without the section `kubernetes`.
     package var nodePorts: [PortRange]?
     /// `kubernetes.direct_links`.

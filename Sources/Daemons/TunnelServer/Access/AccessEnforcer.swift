@@ -123,6 +123,7 @@ final class AccessEnforcer: Sendable {
         let cluster = self.clusterSettings.current
         let rules = ServerRules(own, cluster: cluster.settings, tokens: self.credentials.current.ring)
         self.access.rules.replace(with: rules)
+        self.directory.setPortShares(rules.portShares)
         let merged = own.addingServices(of: cluster.settings)
         self.services.replace(merged.services)
         merged.prefetchTargets(on: self.loops.all[0].eventLoop)

@@ -102,6 +102,7 @@ extension SharedSettings {
     fileprivate var keyOfThisVersion: String? {
         if self.isolatedNodes != nil { return "isolated_nodes" }
         if self.metrics != nil { return "metrics" }
+        if self.portShares != nil { return "exposures.shared" }
         if self.services.contains(where: { $0.mappedBy != nil }) { return "mapped_by" }
         return (self.clients ?? []).contains { $0.nodeNetwork != nil } ? "node_network" : nil
     }

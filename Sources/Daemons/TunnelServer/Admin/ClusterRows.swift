@@ -114,7 +114,7 @@ enum ClusterExposures {
             // This server's own port does not reach the client, wherever that is linked.
             guard row.isHealthy, let number = row.port.flatMap({ UInt16(exactly: $0) }),
                 case let port = ListenPort(number, isUDP: row.listener.isUDP),
-                let problem = directory.conflict(on: port, for: holder) ?? unbound[port]
+                let problem = directory.conflict(on: port, for: holder, bind: row.listener.bind) ?? unbound[port]
             else { continue }
             rows[holder]?.isHealthy = false
             rows[holder]?.reason = "\(name): \(problem)"

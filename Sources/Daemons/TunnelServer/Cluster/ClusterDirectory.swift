@@ -1,6 +1,7 @@
 import ClusterAPI
 import Daemon
 import ServerFiles
+import Settings
 import Support
 import Synchronization
 import TunnelWire
@@ -151,6 +152,11 @@ final class ClusterDirectory: Sendable {
     /// Nil if the port should be closed.
     func listener(on port: ListenPort) -> PortListener? { self.state.withLock { $0.ports.listener(on: port) } }
 
+    /// Empty unless the port is shared.
+    func sharers(of port: ListenPort) -> [PortSharer] { self.state.withLock { $0.ports.sharers(of: port) } }
+
+    func setPortShares(_ shares: [PortShare]) { self.changePorts { $0.setShares(shares) } }
+
     var allPorts: [ListenPort] { self.state.withLock { $0.ports.all } }
 
     func assignedPort(of holder: PortHolder) -> UInt16? { self.state.withLock { $0.ports.assignedPort(of: holder) } }
@@ -162,8 +168,8 @@ final class ClusterDirectory: Sendable {
     /// Gives up the ports of clients that did not return. To be called periodically.
     func expirePorts(now: Instant) { self.changePorts { $0.expire(now: now) } }
 
-    func conflict(on port: ListenPort, for holder: PortHolder) -> String? {
-        self.state.withLock { $0.ports.conflict(on: port, for: holder) }
+    func conflict(on port: ListenPort, for holder: PortHolder, bind: String?) -> String? {
+        self.state.withLock { $0.ports.conflict(on: port, for: holder, bind: bind) }
     }
 
     func carriedPort(of holder: PortHolder) -> UInt16? { self.state.withLock { $0.ports.carriedPort(of: holder) } }
@@ -191,11 +197,9 @@ final class ClusterDirectory: Sendable {
         self.changePorts { $0.release(number: port, time: WallClock.milliseconds) }
     }
 
-    /// Frees a port if it is reserved for this client, and not in use.
+    /// Ends a client's reservation of a port that it does not use.
     func release(_ port: ListenPort, of client: String) {
-        self.changePorts { table in
-            if table.reservations.holder(of: port)?.client == client { _ = table.release(port, time: WallClock.milliseconds) }
-        }
+        self.changePorts { $0.release(port, of: client, time: WallClock.milliseconds) }
     }
 
     func sweepReservations() { self.changePorts { $0.sweepReservations(time: WallClock.milliseconds) } }

@@ -123,7 +123,7 @@ extension SharedSettings {
         if (self.clients ?? []).contains(where: { $0.ports != nil || !$0.routes.isEmpty || !$0.addresses.isEmpty }) {
             keys.append("clients")
         }
-        if self.ports != nil || self.allowBind != nil { keys.append("exposures") }
+        if self.ports != nil || self.allowBind != nil || self.portShares != nil { keys.append("exposures") }
         if !(self.nodePorts ?? []).isEmpty { keys.append("allow_ports") }
         if self.directLinks ?? false { keys.append("direct_links") }
         if self.podPorts ?? false { keys.append("pod_ports") }

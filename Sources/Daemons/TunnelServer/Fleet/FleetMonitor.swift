@@ -32,7 +32,7 @@ actor FleetMonitor {
     private let enrolment: EnrolmentService
     nonisolated let reporter: ServerReporter
     /// A scrape cannot wait for this actor.
-    nonisolated let missing = Live<Set<String>>([])
+    nonisolated let missing: Live<Set<String>>
     private let busiestPaths = Live<[PathRow]>([])
     private let workerSeries = Live(WorkerSeries())
     /// Kept, because choosing them sorts the whole fleet.
@@ -63,8 +63,10 @@ actor FleetMonitor {
     init(
         settings: Live<ServerSettings>, rules: Live<ServerRules>, directory: ClusterDirectory, routing: ClusterMap,
         logger: Logger, admission: Admission,
-        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService, reporter: ServerReporter
+        store: RecordStore, inbox: FleetInbox, loops: PerLoop<ServerLoop>, enrolment: EnrolmentService, reporter: ServerReporter,
+        missing: Live<Set<String>>
     ) {
+        self.missing = missing
         self.reporter = reporter
         self.settings = settings
         self.rules = rules

@@ -87,7 +87,7 @@ struct ServerAssembly {
             settings: self.shared.settings, rules: self.shared.rules, directory: self.shared.directory,
             routing: self.shared.routing, logger: self.shared.logger, admission: self.shared.admission,
             store: self.shared.enrolment, inbox: self.shared.fleetInbox, loops: self.loops, enrolment: enrolment,
-            reporter: reporter)
+            reporter: reporter, missing: self.shared.missingWorkers)
     }
 
     func metricsListener(reporter: ServerReporter) -> MetricsListener {

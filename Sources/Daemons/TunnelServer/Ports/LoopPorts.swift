@@ -10,7 +10,7 @@ import TunnelTransport
 import TunnelWire
 
 /// The mapped ports that one event loop listens on: those of the clients whose home it is, whether they are linked to this server
-/// or to another. Bound to the loop.
+/// or to another, and its part of the shared ports. Bound to the loop.
 final class LoopPorts {
     private enum State {
         case binding
@@ -46,6 +46,7 @@ final class LoopPorts {
     private let environment: TransportEnvironment
     private let logger: Logger
     private let callers: CallerLog
+    private let sharedPorts: SharedPorts
     /// Whether this loop is a client's home.
     private let isHome: (_ client: String) -> Bool
     /// The exposures of this loop's clients that have a port, or ask for it.
@@ -64,7 +65,7 @@ final class LoopPorts {
 
     init(
         rules: Live<ServerRules>, directory: ClusterDirectory, inherited: InheritedSockets?, environment: TransportEnvironment,
-        logger: Logger, callers: CallerLog, isHome: @escaping (_ client: String) -> Bool
+        logger: Logger, callers: CallerLog, sharedPorts: SharedPorts, isHome: @escaping (_ client: String) -> Bool
     ) {
         self.rules = rules
         self.directory = directory
@@ -72,6 +73,7 @@ final class LoopPorts {
         self.environment = environment
         self.logger = logger
         self.callers = callers
+        self.sharedPorts = sharedPorts
         self.isHome = isHome
     }
 
@@ -87,7 +89,7 @@ final class LoopPorts {
     }
 
     /// Why a port gets no connections; nil if it does, or is not wanted.
-    func problem(with port: ListenPort) -> String? { self.table[port]?.problem }
+    func problem(with port: ListenPort) -> String? { self.table[port]?.problem ?? self.sharedPorts.problem(with: port) }
 
     /// The ports that should get connections and do not, with the reason.
     var problems: [ListenPort: String] { self.table.compactMapValues(\.problem) }
@@ -100,14 +102,28 @@ final class LoopPorts {
     /// closed.
     @discardableResult
     func review(_ port: ListenPort) -> EventLoopFuture<Void> {
-        let wanted =
-            self.isClosed ? nil : self.directory.listener(on: port).flatMap { self.isHome($0.holder.client) ? $0 : nil }
+        // A shared port has no client, and is placed as if its number were one.
+        let portName: String = "\(port)"
+        let wanted: PortListener? =
+            self.isClosed
+            ? nil : self.directory.listener(on: port).flatMap { self.isHome($0.holder?.client ?? portName) ? $0 : nil }
+        if self.isHome(portName) { self.reviewSharers(of: port, wanted) }
         if let wanted, let current = self.table[port], current.wanted == wanted, current.access == self.access(port, wanted) {
             return self.environment.eventLoop.makeSucceededVoidFuture()
         }
         let closed = self.close(port)
         if let wanted { self.bind(port, for: wanted) } else { self.attempts[port] = nil }
         return closed
+    }
+
+    private func reviewSharers(of port: ListenPort, _ wanted: PortListener?) {
+        guard let wanted, wanted.holder == nil else {
+            self.sharedPorts.set([], of: port)
+            self.sharedPorts.set(problem: nil, with: port)
+            return
+        }
+        let sharers: [PortSharer] = self.directory.sharers(of: port)
+        self.sharedPorts.set(sharers.filter { self.access(port, of: $0.holder, bind: wanted.bind).isAllowed }, of: port)
     }
 
     func reviewAll() {
@@ -161,13 +177,18 @@ final class LoopPorts {
 
     /// Checked again here: the server that granted the port may have another policy, or other local programs.
     private func access(_ port: ListenPort, _ wanted: PortListener) -> AccessDecision {
+        let holders: [PortHolder] = wanted.holder.map { [$0] } ?? self.directory.sharers(of: port).map(\.holder)
+        let decisions: [AccessDecision] = holders.map { self.access(port, of: $0, bind: wanted.bind) }
+        return decisions.first(where: \.isAllowed) ?? decisions.first ?? .allowed
+    }
+
+    private func access(_ port: ListenPort, of holder: PortHolder, bind: String?) -> AccessDecision {
         let rules = self.rules.current
-        let holder = wanted.holder
         let access = rules.policy.mayListen(on: port.number, client: holder.client)
         guard access.isAllowed else { return access }
         let isDynamic = [self.directory.assignedPort(of: holder), self.directory.carriedPort(of: holder)].contains(port.number)
         return rules.access(
-            to: holder.exposure, port: isDynamic ? .picked : .fixed(port.number), bind: wanted.bind, of: holder.client)
+            to: holder.exposure, port: isDynamic ? .picked : .fixed(port.number), bind: bind, of: holder.client)
     }
 
     private func bind(_ port: ListenPort, for wanted: PortListener) {
@@ -193,18 +214,34 @@ final class LoopPorts {
                 self.table[port]?.call = nil
                 return self.conclude(port, diversion: nil)
             }
-            guard binding.admits(source) else {
-                end.abandon()
-                return self.onForbiddenSource(wanted.holder, source)
-            }
-            self.callers.note(source, at: port, of: wanted.holder)
-            self.onAccept(wanted.holder, end, source)
+            self.accept(end, from: source, at: port, for: wanted.holder, binding)
         } completion: { result in
             switch result {
             case .success(let listener): self.bound(port, wanted, listener)
             case .failure(let error):
                 self.failed(port, wanted, "the server cannot listen on port \(port): \(ListenFailure(error).reason)")
             }
+        }
+    }
+
+    private func accept(
+        _ end: any LocalEnd, from source: String, at port: ListenPort, for sole: PortHolder?, _ binding: PortBinding
+    ) {
+        let sharers: [PortHolder] = sole == nil ? self.sharedPorts.next(for: port) : []
+        guard let holder = sole ?? sharers.first else {
+            end.abandon()
+            return
+        }
+        guard binding.admits(source) else {
+            end.abandon()
+            self.onForbiddenSource(holder, source)
+            return
+        }
+        self.callers.note(source, at: port, of: holder)
+        if sole == nil {
+            self.sharedPorts.open(PortAttempts(sharers), at: port, for: end, source: source)
+        } else {
+            self.onAccept(holder, end, source)
         }
     }
 
@@ -245,7 +282,7 @@ final class LoopPorts {
             self.review(port)
         }
         self.settle(port)
-        self.onBindResult(wanted.holder)
+        self.report(port, to: wanted.holder)
     }
 
     // MARK: Other programs' DNAT
@@ -291,14 +328,19 @@ final class LoopPorts {
             self.logger.warning("mapped port gets no connections", metadata: metadata)
         }
         self.settle(port)
-        self.onBindResult(listening.wanted.holder)
+        self.report(port, to: listening.wanted.holder)
+    }
+
+    private func report(_ port: ListenPort, to holder: PortHolder?) {
+        if let holder { self.onBindResult(holder) } else { self.sharedPorts.set(problem: self.table[port]?.problem, with: port) }
     }
 
     private func settle(_ port: ListenPort) {
         for body in self.waiting.removeValue(forKey: port) ?? [] { body() }
     }
 
-    private func metadata(_ port: ListenPort, _ holder: PortHolder) -> Logger.Metadata {
-        ["client": "\(holder.client)", "exposure": "\(holder.exposure)", "port": "\(port)"]
+    private func metadata(_ port: ListenPort, _ holder: PortHolder?) -> Logger.Metadata {
+        guard let holder else { return ["port": "\(port)"] }
+        return ["client": "\(holder.client)", "exposure": "\(holder.exposure)", "port": "\(port)"]
     }
 }

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Settings
 import Support
 import TunnelWire
 
@@ -10,9 +11,16 @@ struct PortHolder: Hashable, Sendable {
 
 /// The listener that a mapped port should have.
 struct PortListener: Equatable, Sendable {
-    var holder: PortHolder
+    /// Nil for a shared port, whose listener stays while its sharers come and go.
+    var holder: PortHolder?
     /// The text of the exposure's `PortBinding`.
     var bind: String?
+}
+
+/// An exposure that serves a shared port.
+struct PortSharer: Equatable, Sendable {
+    var holder: PortHolder
+    var isHealthy: Bool
 }
 
 /// Which ports this server listens on, and for which exposure: the fixed ports of all clients in the cluster, and the dynamic
@@ -23,6 +31,7 @@ struct PortTable: Sendable {
         var holder: PortHolder
         /// Milliseconds since 1970.
         var claimedAt: UInt64
+        var isHealthy: Bool
         var isOpen: Bool
         var bind: String?
 
@@ -40,6 +49,7 @@ struct PortTable: Sendable {
     }
 
     private(set) var reservations = PortReservations()
+    private var shares: [PortShare] = []
     private var claims: [ListenPort: [Source: Claim]] = [:]
     private var claimed: [Source: Set<ListenPort>] = [:]
     private var assigned: [ListenPort: MappedPort] = [:]
@@ -63,7 +73,7 @@ struct PortTable: Sendable {
     /// The exposure that the port belongs to, if any. An assignment takes precedence over claims.
     func holder(of port: ListenPort) -> PortHolder? {
         if let holder = self.firmHolder(of: port) ?? self.carriedHolder(of: port) { return holder }
-        return self.lingering[port].flatMap { self.reserver(of: port, otherThan: $0.holder.client) == nil ? $0.holder : nil }
+        return self.lingering[port].flatMap { self.mayHave(port, client: $0.holder.client) ? $0.holder : nil }
     }
 
     /// Like `holder(of:)`, but ignores ports that are only kept for an absent client.
@@ -73,21 +83,35 @@ struct PortTable: Sendable {
     }
 
     private func claimant(of port: ListenPort) -> PortHolder? {
-        self.claims[port]?.values.filter { self.reserver(of: port, otherThan: $0.holder.client) == nil }
-            .min { $0.precedes($1) }?.holder
+        self.claims[port]?.values.filter { self.mayHave(port, client: $0.holder.client) }.min { $0.precedes($1) }?.holder
     }
 
-    private func reserver(of port: ListenPort, otherThan client: String) -> String? {
-        self.reservations.holder(of: port).flatMap { $0.client == client ? nil : $0.client }
+    /// The list of a shared port takes the place of its reservations.
+    private func mayHave(_ port: ListenPort, client: String) -> Bool {
+        if self.shares.cover(port.number) { return self.shares.list(client, for: port.number) }
+        return self.reservations.holder(of: port).map { $0.client == client } ?? true
+    }
+
+    /// The text of the `PortBinding` that a holder asks for.
+    private func binding(of holder: PortHolder, on port: ListenPort) -> String? {
+        let claims: [Claim] = self.claims[port]?.values.filter { $0.holder == holder } ?? []
+        // Servers disagree only while a reload of the client spreads. An explicit address or allow_from wins meanwhile.
+        if !claims.isEmpty { return claims.compactMap(\.bind).max() }
+        return self.lingering[port].flatMap { $0.holder == holder ? $0.bind : nil }
     }
 
     /// Why an exposure cannot have this fixed port; nil if it can.
-    func conflict(on port: ListenPort, for holder: PortHolder) -> String? {
+    /// - Parameter bind: the text of its `PortBinding`.
+    func conflict(on port: ListenPort, for holder: PortHolder, bind: String? = nil) -> String? {
+        let isListed: Bool = self.shares.list(holder.client, for: port.number)
         if let other = self.firmHolder(of: port) {
             guard other != holder else { return nil }
-            return PortProblem.text(port: "\(port)", heldBy: other.exposure) + " of client \(other.client)"
+            let taken: String = PortProblem.text(port: "\(port)", heldBy: other.exposure) + " of client \(other.client)"
+            guard isListed, self.assigned[port] == nil, other.client != holder.client else { return taken }
+            // There is one listener, and no sharer may get a caller that it has not asked for.
+            return bind == self.binding(of: other, on: port) ? nil : "\(taken): to share it, use the same bind and allow_from"
         }
-        guard let client = self.reserver(of: port, otherThan: holder.client) else { return nil }
+        guard !isListed, let client = self.reservations.holder(of: port)?.client, client != holder.client else { return nil }
         let remedy = "choose another, or run gotunnelctl release \(port.number) on a server"
         return PortProblem.text(port: "\(port)", reservedFor: client) + ": \(remedy)"
     }
@@ -107,6 +131,7 @@ struct PortTable: Sendable {
     /// connections are accepted and wait for the client.
     func isWanted(_ port: ListenPort) -> Bool {
         guard let holder = self.holder(of: port) else { return false }
+        if self.isShared(port) { return !self.sharers(of: port).isEmpty }
         var health = self.claims[port]?.values.filter { $0.holder == holder }.map(\.isOpen) ?? []
         if self.assigned[port] != nil, let said = self.assignedHealth[holder] { health += said.values }
         return health.isEmpty || health.contains(true)
@@ -115,10 +140,27 @@ struct PortTable: Sendable {
     /// Nil if the port should be closed.
     func listener(on port: ListenPort) -> PortListener? {
         guard self.isWanted(port), let holder = self.holder(of: port) else { return nil }
-        let claims = self.claims[port]?.values.filter { $0.holder == holder } ?? []
-        // Servers disagree only while a reload of the client spreads. An explicit address or allow_from wins meanwhile.
-        if !claims.isEmpty { return PortListener(holder: holder, bind: claims.compactMap(\.bind).max()) }
-        return PortListener(holder: holder, bind: self.lingering[port].flatMap { $0.holder == holder ? $0.bind : nil })
+        return PortListener(holder: self.isShared(port) ? nil : holder, bind: self.binding(of: holder, on: port))
+    }
+
+    /// A dynamic port stays with its exposure.
+    private func isShared(_ port: ListenPort) -> Bool {
+        self.shares.cover(port.number) && self.assigned[port] == nil
+            && (self.claimant(of: port) != nil || self.carriedHolder(of: port) == nil)
+    }
+
+    /// The exposures that take a shared port's connections, sorted by client; empty for any other port.
+    func sharers(of port: ListenPort) -> [PortSharer] {
+        guard self.isShared(port), let first = self.holder(of: port) else { return [] }
+        // While the port lingers, connections wait for the last one.
+        guard let claims = self.claims[port] else { return [PortSharer(holder: first, isHealthy: false)] }
+        let bind: String? = self.binding(of: first, on: port)
+        var health: [PortHolder: Bool] = [:]
+        for claim in claims.values where claim.isOpen && claim.bind == bind && self.mayHave(port, client: claim.holder.client) {
+            health[claim.holder] = claim.isHealthy || health[claim.holder, default: false]
+        }
+        let sharers: [PortSharer] = health.map { PortSharer(holder: $0.key, isHealthy: $0.value) }
+        return sharers.sorted { ($0.holder.client, $0.holder.exposure) < ($1.holder.client, $1.holder.exposure) }
     }
 
     /// The dynamic port of an exposure.
@@ -151,6 +193,12 @@ struct PortTable: Sendable {
 
     // MARK: Changes
 
+    mutating func setShares(_ shares: [PortShare]) {
+        guard shares != self.shares else { return }
+        self.shares = shares
+        self.changed.formUnion(self.all)
+    }
+
     /// Replaces a client's registration on a server; nil removes it. The record is always complete, and only the ports for which
     /// it differs from the previous one count as changed.
     /// - Parameter time: milliseconds since 1970, here and below.
@@ -165,7 +213,8 @@ struct PortTable: Sendable {
             case .fixed(let number, let claimedAt):
                 let port = ListenPort(number, isUDP: exposure.listener.isUDP)
                 let claim = Claim(
-                    holder: holder, claimedAt: claimedAt, isOpen: exposure.isOpen, bind: exposure.listener.bind)
+                    holder: holder, claimedAt: claimedAt, isHealthy: exposure.isHealthy, isOpen: exposure.isOpen,
+                    bind: exposure.listener.bind)
                 if claims[port].map(claim.precedes) ?? true { claims[port] = claim }
                 // A dynamic port that it had before would lead to it by TCP, at the default address.
                 if !exposure.listener.isDefault { health[holder] = false }
@@ -275,6 +324,13 @@ extension PortTable {
         // A server of an earlier version may have granted it to another client meanwhile.
         for source in self.claims[port, default: [:]].keys { self.reserveClaims(of: source, time: time) }
         return .released(client: client)
+    }
+
+    /// Ends one client's reservation, also of a port that others share.
+    mutating func release(_ port: ListenPort, of client: String, time: UInt64) {
+        guard !self.claims[port, default: [:]].keys.contains(where: { $0.client == client }) else { return }
+        self.reservations.release(of: client, at: time) { $0.port == port }
+        if self.lingering[port]?.holder.client == client { self.lingering[port] = nil }
     }
 
     /// Frees the TCP and the UDP port of a number. The result is that of the one that was freed, or else of the one that is held.

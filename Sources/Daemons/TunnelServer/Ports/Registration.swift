@@ -177,7 +177,7 @@ final class Registration {
 
     private func claim(_ port: ListenPort, for holder: PortHolder, _ entry: inout Entry) {
         let directory = self.directory
-        if let conflict = directory.conflict(on: port, for: holder) {
+        if let conflict = directory.conflict(on: port, for: holder, bind: entry.declaration.listener.bind) {
             entry.problem = conflict
             entry.claimedAt = nil
             return

@@ -32,13 +32,14 @@ final class ClientRoute {
 
     /// - Parameter onOpened: told which server relays the stream; nil: none does.
     func open(
-        _ destination: Destination, for socket: any LocalEnd, source: String, onRefusal: @escaping (Refusal) -> Void,
-        onOpened: ((ServerName?) -> Void)? = nil
+        _ destination: Destination, for socket: any LocalEnd, source: String, fallback: StreamOpener.Fallback? = nil,
+        onRefusal: @escaping (Refusal) -> Void, onOpened: ((ServerName?) -> Void)? = nil
     ) {
         self.lastUsed = self.environment.now
         self.opener.open(
             Open(destination: destination, source: source, client: destination.isAddress ? self.client : nil), for: socket,
-            onRefusal: onRefusal, onOpened: onOpened.map { report in { [weak self] path in report(self?.names[path]) } })
+            fallback: fallback, onRefusal: onRefusal,
+            onOpened: onOpened.map { report in { [weak self] path in report(self?.names[path]) } })
     }
 
     /// - Parameter open: of the pod network; it names the client.

@@ -3,6 +3,7 @@ import Daemon
 import Identity
 import Logging
 import NIOCore
+import Settings
 import TunnelSession
 import TunnelTransport
 import TunnelWire
@@ -244,29 +245,39 @@ final class SessionTable: ClientSessionProvider {
     func route(to client: String) -> ClientRoute { self.routes.route(to: client, session: self.session(named: client)?.driver) }
 
     /// Opens a stream for a connection or a flow to a mapped port.
-    func open(_ holder: PortHolder, for socket: any LocalEnd, source: String) {
+    func open(
+        _ holder: PortHolder, for socket: any LocalEnd, source: String, fallback: StreamOpener.Fallback? = nil,
+        onRefusal: @escaping () -> Void = {}
+    ) {
         let destination = Destination.exposure(client: holder.client, name: holder.exposure)
-        let refused = { [refusals] in refusals.note($0, destination: destination, source: source, client: holder.client) }
+        let refused: (Refusal) -> Void = { [refusals] in
+            refusals.note($0, destination: destination, source: source, client: holder.client)
+            onRefusal()
+        }
         if let reason = self.session(named: holder.client)?.registration?.prohibition(of: holder.exposure) {
             socket.abandon()
             refused(Refusal(.forbidden, reason))
             return
         }
-        self.route(to: holder.client).open(destination, for: socket, source: source, onRefusal: refused)
+        self.route(to: holder.client).open(destination, for: socket, source: source, fallback: fallback, onRefusal: refused)
     }
 
     /// Rebinds ports whose holder may have changed, and tells the clients concerned.
     func portsChanged(_ ports: [ListenPort]) {
         var exposures: [String: Set<String>] = [:]
+        var sharers: [PortHolder] = []
         for port in ports {
             self.dependencies.ports.review(port)
             for holder in self.dependencies.ports.holders(concernedBy: port) {
                 exposures[holder.client, default: []].insert(holder.exposure)
+                if self.rules.portShares.cover(port.number) { sharers.append(holder) }
             }
         }
         for (client, names) in exposures.sorted(by: { $0.key < $1.key }) {
             self.session(named: client)?.registration?.portsChanged(of: names)
         }
+        // Another event loop may have the listener.
+        for holder in sharers { self.session(named: holder.client)?.registration?.portSettled(of: holder.exposure) }
     }
 
     // MARK: Handoff

@@ -7,6 +7,19 @@ import TunnelWire
 ///
 /// Bound to one event loop. The owner reports sessions and their state changes; responses to OPEN arrive here directly.
 package final class StreamOpener {
+    /// For a connection that has somewhere else to go. None of its bytes leave before a stream opens, so it can be handed back
+    /// whole. A flow cannot: its first datagrams travel with the OPEN.
+    package struct Fallback {
+        let patience: TimeAmount
+        let take: (any LocalEnd, Refusal) -> Void
+
+        /// - Parameter take: gets the connection after `onRefusal`, if it is refused or has no stream within `patience`.
+        package init(patience: TimeAmount, take: @escaping (any LocalEnd, Refusal) -> Void) {
+            self.patience = patience
+            self.take = take
+        }
+    }
+
     /// A local connection that is not a stream yet.
     private final class Pending {
         let end: any LocalEnd
@@ -18,6 +31,8 @@ package final class StreamOpener {
         var streams: [PathID: StreamID] = [:]
         /// Bytes read from the socket, charged to the memory budget until a session takes them over.
         var charged = 0
+        var fallback: Fallback?
+        var patience: Scheduled<Void>?
 
         init(end: any LocalEnd, open: Open, onOpened: ((PathID) -> Void)?, onRefusal: @escaping (Refusal) -> Void) {
             self.onOpened = onOpened
@@ -52,11 +67,12 @@ package final class StreamOpener {
 
     // MARK: Connections
 
-    /// Opens a stream for a connection or a flow. On failure the connection is reset and `onRefusal` is called.
+    /// Opens a stream for a connection or a flow. On failure `onRefusal` is called, and the connection is reset unless it has a
+    /// fallback.
     /// - Parameter onOpened: called with the path that carries the stream.
     package func open(
-        _ open: Open, for end: any LocalEnd, preferring favourite: PathID? = nil, onRefusal: @escaping (Refusal) -> Void,
-        onOpened: ((PathID) -> Void)? = nil
+        _ open: Open, for end: any LocalEnd, preferring favourite: PathID? = nil, fallback: Fallback? = nil,
+        onRefusal: @escaping (Refusal) -> Void, onOpened: ((PathID) -> Void)? = nil
     ) {
         if let refusal = self.refusalForNew(end.transport) {
             end.abandon()
@@ -67,6 +83,12 @@ package final class StreamOpener {
             open.isPod ? .anyPod : open.destination, transport: end.transport, preferring: favourite, now: self.environment.now)
         self.pending[id] = Pending(end: end, open: open, onOpened: onOpened, onRefusal: onRefusal)
         end.onEarlyEnd = { [weak self] in self?.abandoned(id) }
+        if let fallback, end.transport == .tcp {
+            self.pending[id]?.fallback = fallback
+            self.pending[id]?.patience = self.environment.eventLoop.assumeIsolated().scheduleTask(in: fallback.patience) {
+                [weak self] in self?.giveUp(id)
+            }
+        }
         if let socket = end as? StreamSocket {
             socket.onEarlyBytes = { [weak self] in self?.charge($0, to: id) }
             // Most clients send first; reading now has their data ready when the stream opens.
@@ -91,6 +113,7 @@ package final class StreamOpener {
 
     private func take(_ id: OpeningID) -> Pending? {
         guard let pending = self.pending.removeValue(forKey: id) else { return nil }
+        pending.patience?.cancel()
         (pending.end as? StreamSocket)?.onEarlyBytes = nil
         if pending.charged > 0 { self.environment.budget.adjust(by: -pending.charged) }
         return pending
@@ -134,6 +157,19 @@ package final class StreamOpener {
         guard let pending = self.take(id) else { return }
         for (path, stream) in pending.streams { self.sessions[path]?.cancel(stream) }
         self.change { opener, _ in opener.abandon(id) }
+    }
+
+    private func giveUp(_ id: OpeningID) {
+        guard let pending = self.pending[id] else { return }
+        self.abandoned(id)
+        self.fail(pending, Refusal(.timedOut, "no answer to OPEN in time"))
+    }
+
+    private func fail(_ pending: Pending, _ refusal: Refusal) {
+        pending.end.onEarlyEnd = nil
+        if pending.fallback == nil { pending.end.abandon() }
+        pending.onRefusal(refusal)
+        pending.fallback?.take(pending.end, refusal)
     }
 
     // MARK: Sessions
@@ -247,9 +283,7 @@ package final class StreamOpener {
             session.adopt(stream, pending.end)
             pending.onOpened?(path)
         case .fail(let id, let refusal):
-            guard let pending = self.take(id) else { return }
-            pending.end.abandon()
-            pending.onRefusal(refusal)
+            if let pending = self.take(id) { self.fail(pending, refusal) }
         case .probe(let path): self.sessions[path]?.probe()
         }
     }
