@@ -1,21 +1,23 @@
 """Connections to the apiserver across an upgrade from a release that intercepts them, and across a rollback."""
 
-from pathlib import Path
-
 import pytest
 from tunnelkit.commands import wait_for
 from tunnelkit.hosts import ruleset
-from tunnelkit.namespaces import private_namespaces
-from tunnelkit.world import World
 
 from clusters.apiserver import CLUSTER_IP, VIRTUAL, Client, announce_virtual_address, wait_for_own_targets
 from clusters.office import INTERNAL, lay_out, set_up
-from support.processes import supervised
+from support.processes import new_world
 
 from .steps import install
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft")]
 CONTROLLERS = ("c1", "c2")
+
+
+def is_intercepted(address):
+    """By the kernel: a client reports an address before it has written the rules."""
+    table = ruleset("w1").partition("table inet gotunnel {")[2].partition("\ntable")[0]
+    return f"{address[0]} . {address[1]}" in table
 
 
 def test_an_upgrade_keeps_them_and_a_rollback_resets_only_those_that_travel_as_packets(versions):
@@ -29,8 +31,7 @@ def test_an_upgrade_keeps_them_and_a_rollback_resets_only_those_that_travel_as_p
         world.wait_for_links("w1", 2)
         assert [client.ask() for client in kept] == [client.controller for client in kept]
 
-    with private_namespaces(), supervised(Path("/run/world")) as children:
-        world = World(versions.old, Path("/run/world"), children)
+    with new_world(versions.old) as world:
         lay_out(world, *CONTROLLERS)
         announce_virtual_address(world)
         for name, role in ("c1", "server"), ("c2", "server"), ("w1", "client"):
@@ -40,14 +41,13 @@ def test_an_upgrade_keeps_them_and_a_rollback_resets_only_those_that_travel_as_p
         for name in *CONTROLLERS, "w1":
             change(name, versions.new, streams)
         wait_for_own_targets(world, [INTERNAL[name] for name in CONTROLLERS])
-        wait_for("nothing new is intercepted", lambda: "elements" not in ruleset("w1").partition("table inet gotunnel {")[2]
-                 .partition("\ntable")[0])
+        wait_for("nothing new is intercepted", lambda: not is_intercepted(VIRTUAL))
         packets = open_clients()
         assert world["w1"].status()["streams"] == len(streams)
         change("w1", versions.new, streams + packets)
 
         change("w1", versions.old, streams)
-        wait_for("it intercepts again", lambda: "to_apiserver" not in ruleset("w1") and world["w1"].routes("intercept"))
+        wait_for("it intercepts again", lambda: "to_apiserver" not in ruleset("w1") and is_intercepted(VIRTUAL))
         later = open_clients()
         # A reset makes Kubernetes' clients dial again at once; silence would not.
         for client in packets:
