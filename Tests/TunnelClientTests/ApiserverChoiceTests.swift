@@ -119,6 +119,31 @@ import TunnelWire
         #expect(worker.resets == [11])
     }
 
+    @Test(arguments: [true, false])
+    func anUnhealthyOneGetsNoCallerWhenItsServerStops(isEndpoint: Bool) {
+        var worker = Worker()
+        (worker.reports[11], worker.answers[11]) = (.unhealthy, .unready)
+        worker.pass(1)
+        worker.choice.set(endpoints: Set(Worker.places.suffix(isEndpoint ? 2 : 1)), nodes: [11, 12])
+        worker.reports[11] = nil
+        for _ in 0..<80 {
+            worker.pass(0.125)
+            #expect(worker.target(11) == 12)
+        }
+        worker.answers[11] = .ready
+        worker.pass(2.25)
+        #expect(worker.target(11) == 11)
+    }
+
+    @Test func aControllersSecondAddressStaysWithItWhileItsLinkIsDown() {
+        var worker = Worker.settled()
+        worker.choice.set(endpoints: Set(Worker.places), nodes: [11, 12], machines: [[11, 21], [12]])
+        worker.reports[11] = nil
+        worker.choice.set(endpoints: Set(Worker.places), nodes: [11, 12], machines: [[12]])
+        worker.pass(5)
+        #expect(worker.target(21) == 11 && worker.target() == 12)
+    }
+
     @Test func aRefusalIsHiddenOnceAndMovesNewConnectionsBeforeTheServerNotices() {
         var worker = Worker.settled()
         worker.answers[11] = .unconnected

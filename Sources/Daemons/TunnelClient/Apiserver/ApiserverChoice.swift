@@ -40,6 +40,8 @@ struct ApiserverChoice: Sendable {
     private var havePacketsWorked: Bool
     private var contradictedSince: Instant?
     private var servers: [Server] = []
+    /// The addresses of each controller, also while its link is down.
+    private var machines: [[NodeAddress]] = []
     /// Spreads a fleet's workers over the apiservers.
     private let seed: UInt64
 
@@ -51,7 +53,9 @@ struct ApiserverChoice: Sendable {
     }
 
     /// A former endpoint is still watched while its machine is a Node: it has connections, or is only restarting.
-    mutating func set(endpoints: Set<Place>, nodes: Set<NodeAddress>) {
+    mutating func set(endpoints: Set<Place>, nodes: Set<NodeAddress>, machines: [[NodeAddress]] = []) {
+        let announced = Set(machines.joined())
+        self.machines = machines + self.machines.filter { announced.isDisjoint(with: $0) && !nodes.isDisjoint(with: $0) }
         self.monitors = self.monitors.filter { nodes.contains($0.key.node) }
         for place in endpoints where self.monitors[place] == nil && self.monitors.count < Self.placeLimit {
             self.monitors[place] = ApiserverMonitor()
@@ -90,7 +94,7 @@ struct ApiserverChoice: Sendable {
     /// A controller's address leads to its own apiserver unless that is known to fail, because the others' certificates may lack it.
     func target(forAddressOf node: NodeAddress?) -> Target? {
         guard let node, self.target != .relay else { return self.target }
-        let own: [NodeAddress] = self.servers.first { $0.own.contains(node) }?.own ?? [node]
+        let own: [NodeAddress] = self.machines.first { $0.contains(node) } ?? [node]
         return self.best { own.contains($0.node) && $1.standing < .unhealthy }.map(Target.apiserver) ?? self.target
     }
 

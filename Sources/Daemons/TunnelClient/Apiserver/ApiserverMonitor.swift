@@ -89,7 +89,10 @@ struct ApiserverMonitor: Sendable {
     mutating func hear(_ report: Report?, _ conditions: Conditions, now: Instant) {
         guard let report else {
             if !conditions.isOnline { self.lastReported = now }
-            if now >= self.lastReported + Self.grace, self.report.take() != nil { self.lastCheck = .distantPast }
+            guard now >= self.lastReported + Self.grace, let last = self.report.take() else { return }
+            // Losing its server does not heal it.
+            if last == .unhealthy { self.isReady = false }
+            self.lastCheck = .distantPast
             return
         }
         // What was seen before it came back says nothing now.
@@ -110,7 +113,7 @@ struct ApiserverMonitor: Sendable {
             switch self.report {
             case .healthy?, .draining?: self.calls.reception != .accepted || self.isSilent || isStalling
             case .unhealthy?: false
-            case nil: self.calls.hasOpenCalls || isStalling || (self.isEndpoint && (isWanted || self.standing >= .unhealthy))
+            case nil: self.calls.hasOpenCalls || isStalling || self.standing >= .unhealthy || (self.isEndpoint && isWanted)
             }
         if !isInDoubt || self.report != nil { self.isReady = nil }
         guard isInDoubt, conditions.isOnline else {

@@ -63,7 +63,8 @@ final class ApiserverRouter: ApiserverTap {
         var choice: ApiserverChoice =
             self.choice ?? ApiserverChoice(seed: UInt64(own.number), earlier: translation.target(in: self.addresses))
         choice.set(
-            endpoints: Set(self.endpoints.compactMap(translation.place)), nodes: Set(assignment.nonWorkers.compactMap(\.node)))
+            endpoints: Set(self.endpoints.compactMap(translation.place)), nodes: Set(assignment.nonWorkers.compactMap(\.node)),
+            machines: translation.machines)
         self.watched = [:]
         for node in choice.monitors.keys.map(\.node) {
             for case let address? in [node.ip, assignment.ipv6InternalIPs[node.ip]] {

@@ -60,7 +60,9 @@ extension NodeTable {
         var closedOverlays: [IPAddress] = []
 
         /// Those of `apiserverPorts` that the filter does not admit anyway.
-        var furtherApiserverPorts: [PortRange] { self.apiserverPorts.filter { $0 != 6_443 }.map { PortRange(UInt16($0)...UInt16($0)) } }
+        var furtherApiserverPorts: [PortRange] {
+            self.apiserverPorts.filter { $0 != 6_443 }.map { PortRange(UInt16($0)...UInt16($0)) }
+        }
 
         /// By an endpoint of the apiserver that is another address of a Node, that Node's InternalIP.
         var aliasOwners: [IPAddress: IPAddress] {
