@@ -21,13 +21,13 @@ import TunnelWire
         self.table.setShares(clients.isEmpty ? [] : [PortShare(ports: [PortRange(20_080...20_080)], clients: patterns)])
     }
 
-    private mutating func register(_ client: String, isHealthy: Bool = true, bind: String? = nil) {
+    private mutating func register(_ client: String, isHealthy: Bool = true, bind: String? = nil, at server: ServerName = "a") {
         self.time += 1
         let id = WireID(high: 1, low: 1)
         let exposure = ExposureRecord(
             name: "web", port: .fixed(20_080, claimedAt: self.time), isHealthy: isHealthy, listener: ListenerOptions(bind: bind))
         let record = ClientRecord(installation: id, instance: id, address: "", since: 0, exposures: [exposure])
-        self.table.set(PortTable.Source(server: "a", client: client), record, now: self.start, time: self.time)
+        self.table.set(PortTable.Source(server: server, client: client), record, now: self.start, time: self.time)
     }
 
     private mutating func lose(_ client: String) {
@@ -88,6 +88,19 @@ import TunnelWire
         #expect(self.sharers == ["w1"])
         self.lose("w1")
         #expect(self.sharers == ["w2"] && self.table.listener(on: self.port)?.bind == narrow)
+    }
+
+    @Test mutating func aStaleHealthyDoesNotOutvoteAnUnhealthy() throws {
+        try self.share("w*")
+        for client in ["w1", "w2"] { self.register(client) }
+        self.register("w1", isHealthy: false, at: "b")
+        #expect(self.table.sharers(of: self.port).map(\.isHealthy) == [false, true])
+    }
+
+    @Test func noSharedPortIsPickedForADynamicOne() {
+        let ports: [PortRange] = [PortRange(20_000...20_000), PortRange(20_080...20_089), PortRange(65_000...65_535)]
+        let left = [PortShare(ports: ports, clients: [])].unshared([80...80, 20_000...20_999, 65_535...65_535])
+        #expect(left == [80...80, 20_001...20_079, 20_090...20_999])
     }
 
     @Test mutating func aDynamicPortIsNotShared() throws {

@@ -57,6 +57,9 @@ struct ServerRules: Sendable {
         Faults.apply(to: &self.session)
     }
 
+    /// The ports that this server assigns as the leader.
+    var dynamicPorts: [ClosedRange<UInt16>] { self.portShares.unshared(self.policy.dynamicPorts) }
+
     /// Whether a client may have this exposure, on whichever server it has registered it.
     /// - Parameter address: where its port listens; nil for the default.
     func access(to exposure: String, port: RequestedPort, bind address: String?, of client: String) -> AccessDecision {

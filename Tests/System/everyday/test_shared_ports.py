@@ -68,6 +68,14 @@ def test_a_second_worker_needs_the_permission(web):
     web.wait_for(BOTH)
 
 
+def test_the_metrics_cannot_take_a_port_that_is_in_use(web):
+    path = web.site.directory / "metrics.yaml"
+    path.write_text(f"metrics: {{port: {web.port}}}")
+    with pytest.raises(AssertionError, match=f"{web.port} is a mapped port of w"):
+        web.site.run(web.site.controllers[0], "settings", "apply", path, "--yes")
+    assert web.visits() == [BOTH] * 3
+
+
 def test_no_visitor_notices_a_silent_worker(web):
     process = web.site.children.process("w1")
     process.send_signal(signal.SIGSTOP)

@@ -128,8 +128,7 @@ final class AccessEnforcer: Sendable {
         self.services.replace(merged.services)
         merged.prefetchTargets(on: self.loops.all[0].eventLoop)
         self.admission.setSettingsProblem(cluster.problem)
-        self.cluster.post(
-            .rules(PolicyDigest(own), hasSettings: cluster.revision > 0, dynamicPorts: rules.policy.dynamicPorts))
+        self.cluster.post(.rules(PolicyDigest(own), hasSettings: cluster.revision > 0, dynamicPorts: rules.dynamicPorts))
     }
 
     // MARK: Reviews

@@ -6,6 +6,7 @@ import Identity
 import Logging
 import Settings
 import Support
+import TunnelWire
 
 /// The operator's side of the cluster settings.
 struct SettingsAdmin: AdminClusterSettings {
@@ -54,6 +55,9 @@ struct SettingsAdmin: AdminClusterSettings {
             throw AdminError(409, "\(older) does not know \(key), and would admit no client: upgrade every controller first")
         }
         if let conflict = settings.metrics?.conflict(with: self.settings.current) { throw AdminError(422, conflict) }
+        if let port = settings.metrics?.port, let holder = self.directory.firmHolder(of: ListenPort(UInt16(clamping: port))) {
+            throw AdminError(422, "metrics.port: \(port) is a mapped port of \(holder.client); choose another, such as 17090")
+        }
         let upload = SettingsUpload(document.text, replacing: document.revision, id: .random(in: 1 ... .max))
         let before = self.store.records
         while try await !self.writer.administer({ transaction throws(EnrolmentError) in try transaction.store(upload) }) {}

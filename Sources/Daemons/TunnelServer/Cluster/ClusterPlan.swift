@@ -68,7 +68,7 @@ struct ClusterPlan {
                 name: settings.name, id: id, instance: instance, addresses: settings.clusterAddresses,
                 peers: settings.cluster?.peers.map(\.peerAddress) ?? [], isAlone: settings.cluster == nil,
                 electionTimeout: settings.cluster?.electionTimeout ?? .milliseconds(100),
-                ports: AccessPolicy(settings, cluster: cluster).dynamicPorts, software: software, engine: settings.engine,
+                ports: ServerRules(settings, cluster: cluster).dynamicPorts, software: software, engine: settings.engine,
                 mutation: Mutation(Faults.isOn(.twoLeaders) ? .leadAlone : nil)),
             stored: stored, file: file, etcd: etcd, reservations: reservations, hasLeftStandalone: hasLeftStandalone,
             knownPeers: KnownPeers.load(directory: settings.stateDirectory),

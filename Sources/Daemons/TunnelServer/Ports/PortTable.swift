@@ -155,11 +155,10 @@ struct PortTable: Sendable {
         // While the port lingers, connections wait for the last one.
         guard let claims = self.claims[port] else { return [PortSharer(holder: first, isHealthy: false)] }
         let bind: String? = self.binding(of: first, on: port)
-        var health: [PortHolder: Bool] = [:]
-        for claim in claims.values where claim.isOpen && claim.bind == bind && self.mayHave(port, client: claim.holder.client) {
-            health[claim.holder] = claim.isHealthy || health[claim.holder, default: false]
-        }
-        let sharers: [PortSharer] = health.map { PortSharer(holder: $0.key, isHealthy: $0.value) }
+        let open: [Claim] = claims.values.filter { $0.isOpen && $0.bind == bind && self.mayHave(port, client: $0.holder.client) }
+        // A server that has lost the client's link still has its last word, so one "unhealthy" decides.
+        let sick = Set(claims.values.filter { !$0.isHealthy }.map(\.holder))
+        let sharers: [PortSharer] = Set(open.map(\.holder)).map { PortSharer(holder: $0, isHealthy: !sick.contains($0)) }
         return sharers.sorted { ($0.holder.client, $0.holder.exposure) < ($1.holder.client, $1.holder.exposure) }
     }
 
