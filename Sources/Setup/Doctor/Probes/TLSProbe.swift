@@ -32,16 +32,25 @@ struct TLSProbe: Sendable {
         self.timeout = timeout
     }
 
+    /// Like Kubernetes' clients, it falls back to a name's other family.
     /// - Parameter source: is used if the target has its family.
     func handshake(with target: HostPort, from source: IPAddress? = nil) async -> TLSOutcome {
         switch await Lookup.addresses(of: target, timeout: self.timeout) {
-        case .failure(let failure): .unreachable(failure.description)
+        case .failure(let failure): return .unreachable(failure.description)
         case .success(let addresses):
-            await self.run(request: nil) { bootstrap in
-                let own: IPAddress? = source?.isIPv6 == addresses[0].address?.isIPv6 ? source : nil
-                let local: SocketAddress? = own.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }
-                return (local.map(bootstrap.bind) ?? bootstrap).connect(host: "\(addresses[0].host)", port: target.port)
-            }
+            let outcome: TLSOutcome = await self.handshake(at: addresses[0], port: target.port, from: source)
+            guard case .unreachable = outcome,
+                let other = addresses.first(where: { $0.address?.isIPv6 != addresses[0].address?.isIPv6 })
+            else { return outcome }
+            return await self.handshake(at: other, port: target.port, from: source)
+        }
+    }
+
+    private func handshake(at address: HostPort, port: Int, from source: IPAddress?) async -> TLSOutcome {
+        await self.run(request: nil) { bootstrap in
+            let own: IPAddress? = source?.isIPv6 == address.address?.isIPv6 ? source : nil
+            let local: SocketAddress? = own.flatMap { try? SocketAddress(ipAddress: "\($0)", port: 0) }
+            return (local.map(bootstrap.bind) ?? bootstrap).connect(host: "\(address.host)", port: port)
         }
     }
 
