@@ -255,9 +255,18 @@ def _cut(connection: socket.socket) -> None:
 
 class _Server(ThreadingHTTPServer):
     def __init__(self, api: FakeAPI) -> None:
-        super().__init__((api.host, api.port), _Handler)
+        host = api.host
+        # As in Go, the wildcard address stands for both families.
+        if host == "0.0.0.0":
+            host, self.address_family = "::", socket.AF_INET6
+        super().__init__((host, api.port), _Handler)
         self.api = api
         self.connections: list[socket.socket] = []
+
+    def server_bind(self) -> None:
+        if self.address_family == socket.AF_INET6:
+            self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, False)
+        super().server_bind()
 
     def get_request(self) -> tuple[socket.socket, Any]:
         plain, address = self.socket.accept()
