@@ -16,7 +16,9 @@ extension NodeRules {
         let redirects: [Ruleset.Rule] = self.each(self.redirects)
         guard !redirects.isEmpty else { return }
         self.add(.init("to_apiserver", redirects))
-        let own: [Ruleset.Rule] = [[self.isMarked, .return]] + (self.input.isOnTrial ? fromNodeAddress : [[Self.toApiserver]])
+        let bypass: UInt32 = ApiserverMap.bypassMark(self.input.intercept)
+        let isCheck: Statement = self.input.matchesSockets ? .socketMark(bypass) : self.isMarked
+        let own: [Ruleset.Rule] = [[isCheck, .return]] + (self.input.isOnTrial ? fromNodeAddress : [[Self.toApiserver]])
         self.add(.init("apiserver_own", .nat, .output, priority: Self.redirectPriority, own))
         guard self.input.isWorker else { return }
         // A rewritten connection counts as one to a published Service, so a neighbour from outside must not get one.

@@ -17,8 +17,9 @@ extension NodeRules {
     mutating func addLinkRules() {
         guard self.input.matchesSockets else { return }
         // The packet has its route by now. A firewall that chooses a provider or a VPN may pass over packets that have a mark.
-        self.add(
-            .init("link_unmark", .filter, .output, priority: -400, [[.mark(self.input.linkMark), self.isLink, .setMark(0)]]))
+        let checks: [UInt32] = self.input.assignment.hasWorkersAddress ? [ApiserverMap.bypassMark(self.input.intercept)] : []
+        let unmarking: [Ruleset.Rule] = ([self.input.linkMark] + checks).map { [.mark($0), .socketMark($0), .setMark(0)] }
+        self.add(.init("link_unmark", .filter, .output, priority: -400, unmarking))
         guard self.exemptsLinksFromServices else { return }
         var learning: [Ruleset.Rule] = []
         var exempting: [Ruleset.Rule] = []
