@@ -46,6 +46,7 @@ class Installation:
         self.units = sandbox.path("/etc/systemd/system")
         self.etc = sandbox.path("/etc/gotunnel")
         self.secrets = self.etc / "secrets"
+        self.apiserver_peer = "apiserver"
         self._install(programs)
         self._make_network()
         self.api = self._start_apiserver()
@@ -142,7 +143,7 @@ class Installation:
 
     def wait_until_routing(self):
         self.wait_for_status("w1:10250", 200)
-        self.wait_for_peer(APISERVER, "apiserver")
+        self.wait_for_peer(APISERVER, self.apiserver_peer)
 
     @contextmanager
     def restarted_with(self, role, file, text):

@@ -33,6 +33,8 @@ def site(programs, certificates):
             drop_ins = site.units / f"gotunnel-{role}.service.d"
             drop_ins.mkdir(exist_ok=True)
             shutil.copy(ROOT / "systemd/node-network.conf", drop_ins)
+        # Packets reach what listens at the endpoint itself, not the target of the server's service.
+        site.apiserver_peer = "outside"
         site.enable()
         site.start()
         yield site
