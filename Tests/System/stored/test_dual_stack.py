@@ -8,6 +8,8 @@ from .dual_stack import BACKUP, FAMILIES, LATE, WORKERS, DualStack
 from .recording import recordings_with, wait_for_enrolment
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("nft"), recordings_with("dual-stack")]
+INTERCEPTION = ("192.0.0.8:17443", "[100::1]:17443")
+"""The listeners at which releases before 0.9.0 took the apiserver's connections, on the node network too."""
 
 
 @pytest.fixture
@@ -25,7 +27,8 @@ def check_cluster(world, facts):
     world.check_paths()
     assert world["c1"].ctl("status")["cluster"] == facts["cluster"]
     assert world.node_addresses() == facts["addresses"]
-    assert world.listeners() == facts["listeners"], "an upgrade opens no port, and no other family"
+    kept = {name: [one for one in listeners if one not in INTERCEPTION] for name, listeners in facts["listeners"].items()}
+    assert world.listeners() == kept, "an upgrade opens no port, and no other family"
 
 
 def test_both_families_and_pod_ports_continue(world, facts):
