@@ -70,12 +70,13 @@ def test_interception_follows_a_controller_that_leaves_and_returns(lab):
 
 @pytest.mark.labs(QUICK, NAME)
 def test_interception_survives_a_deleted_table_and_a_crash(lab):
-    run("w2", "nft", "delete", "table", "inet", "gotunnel")
-    wait_for("the rules are back", lambda: "10.0.0.11" in tunnel.rules("w2"))
+    table, cluster_ip = "gotunnel_nodes" if lab.node_network else "gotunnel", "10.96.0.1 . 443"
+    run("w2", "nft", "delete", "table", "inet", table)
+    wait_for("the rules are back", lambda: cluster_ip in tunnel.rules("w2", table))
     _assert_apiserver_at("w2", "10.0.0.11")
     crashed = tunnel.pid("w2")
     tunnel.crash("w2")
-    assert "10.0.0.11" in tunnel.rules("w2"), "the rules went away with a crash"
+    assert cluster_ip in tunnel.rules("w2", table), "the rules went away with a crash"
     wait_for("the client runs again", lambda: tunnel.pid("w2") != crashed)
     wait_until_settled(lab)
     _assert_apiserver_at("w2", "10.0.0.11")

@@ -67,9 +67,9 @@ def metric(host: str, series: str) -> float:
     return float(values[0])
 
 
-def rules(host: str) -> str:
+def rules(host: str, table: str = "gotunnel") -> str:
     """Empty if the table is not there."""
-    return kubelab("exec", host, "nft", "list", "table", "inet", "gotunnel").stdout
+    return kubelab("exec", host, "nft", "list", "table", "inet", table).stdout
 
 
 def expect_no_rules(host: str) -> None:
