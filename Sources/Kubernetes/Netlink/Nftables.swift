@@ -58,7 +58,7 @@ package enum Nftables {
         for set in ruleset.callSets {
             // The earlier table may lack the set, and this one may be full by now. Neither may keep the rules from changing.
             guard let calls = try? Self.elements(of: set, in: earlier, socket), !calls.isEmpty else { continue }
-            _ = try Self.batch(set.messages(copying: calls, table: ruleset.table), commits: true, on: socket)
+            _ = try? Self.batch(set.messages(copying: calls, table: ruleset.table), commits: true, on: socket)
         }
         try Self.transact(ruleset.chains { !remembering.contains($0) }.chainMessages, commits: true, on: socket)
     }
@@ -73,8 +73,9 @@ package enum Nftables {
         try Self.transact(messages, commits: true, on: NetlinkSocket(NETLINK_NETFILTER))
     }
 
-    package static func hasRules(in table: String) throws(KernelError) -> Bool {
-        try !Self.chainsWithRules(in: table, NetlinkSocket(NETLINK_NETFILTER)).isEmpty
+    /// A table's last transaction brings every chain but those that remember calls. So one of them shows that it is complete.
+    package static func hasRules(in table: String, chain: String) throws(KernelError) -> Bool {
+        try Self.chainsWithRules(in: table, NetlinkSocket(NETLINK_NETFILTER)).contains(chain)
     }
 
     private static func chainsWithRules(in table: String, _ socket: borrowing NetlinkSocket) throws(KernelError) -> Set<String> {

@@ -12,7 +12,7 @@ package enum NodeProtection {
     ) throws(KernelError) {
         guard let stored = NodeAssignmentFile(directory: stateDirectory).load(as: role) else { return }
         guard try !(Interface.named(NodeNetworkSettings.interface)?.hasCarrier ?? false) else { return }
-        if try !Nftables.hasRules(in: NodeRules.table) {
+        if try !Nftables.hasRules(in: NodeRules.table, chain: NodeRules.guardChain) {
             var reconciler = NodeReconciler()
             try reconciler.protect(
                 NodeInput(

@@ -111,10 +111,10 @@ def test_the_firewalls_service_leaves_the_node_network_closed(boot, debs, direct
             publish_nodes(apis, directory)
     for name, role in ("w1", "client"), ("c1", "server"):
         machine = machines[name]
-        machine.run("systemctl", "start", "nftables")
-        changes = ["systemctl reload nftables", "systemctl restart nftables", "systemctl stop nftables; systemctl start nftables"]
+        assert "nftables" not in machine.run("systemctl", "show", "--property=After", f"gotunnel-{role}-protect"), "a boot cycle"
+        changes = [f"systemctl {verb} nftables" for verb in ("start", "reload", "restart", "stop")]
         for change in *changes, f"systemctl stop gotunnel-{role}", *changes:
-            machine.run("sh", "-ec", f"systemctl reset-failed nftables; {change}")
+            machine.run("sh", "-ec", f"systemctl reset-failed; {change}")
             wait_for(f"{name} has its table", lambda machine=machine: "gotunnel_nodes" in machine.run("nft", "list", "tables"))
             wait_for("no job is left", lambda machine=machine: not machine.run("systemctl", "list-jobs", "--no-legend"))
             assert machine.run("systemctl", "is-active", f"gotunnel-{role}-protect") == "active\n"

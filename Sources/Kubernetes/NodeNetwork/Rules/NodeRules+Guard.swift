@@ -14,6 +14,7 @@ extension NodeRules {
         func set(_ family: AddressFamily) -> Ruleset.NamedSet { .init(countingAddresses: "dropped_\(self.rawValue)", family) }
     }
 
+    static let guardChain: String = "guard"
     private static let leak = Statement.goto("leak")
     /// The other servers wait as long for one that is being upgraded.
     private static let suspensionSeconds: Int = 15
@@ -30,7 +31,7 @@ extension NodeRules {
             if self.input.isController { rules += self.controllerRules(family) }
         }
         if self.lacksIPv6 { rules.append([.destination(in: .init("nodes", .ipv6, ranges: [IPv6Address.workers])), Self.leak]) }
-        self.add(.init("guard", .filter, .postrouting, priority: 0, rules))
+        self.add(.init(Self.guardChain, .filter, .postrouting, priority: 0, rules))
         self.addLeak()
         if self.input.isWorker, !self.unlistedInterfaces.isEmpty { self.addBypassed() }
     }
