@@ -121,7 +121,7 @@ package final class ClientLoop: ServerLinksDelegate {
         }
     }
 
-    /// Undoes a start of the interception that failed halfway.
+    /// Closes the listeners of TPROXY.
     func closeInterception() {
         self.intercepted.close()
         self.podListeners?.close()

@@ -1,3 +1,4 @@
+import Addresses
 import Logging
 import NIOPosix
 import Netlink
@@ -42,6 +43,16 @@ package final class RuleEnforcer: Sendable {
 
     /// Why a table is not installed; nil if it is.
     package func problem(with table: String) -> String? { self.problems.withLock { $0[table] } }
+
+    /// Whether a connection that was diverted from an address of the apiserver is still open, or that cannot be found out.
+    package func hasApiserverConnections() async -> Bool {
+        let routing = PolicyRouting(self.settings, hasIPv6: self.hasIPv6)
+        let found: Bool? = try? await NIOThreadPool.singleton.runIfActive {
+            let diverted: Set<CIDR> = try routing.destinations(of: .apiserver)
+            return try SocketEntry.all(.tcp, in: SocketEntry.State.open).contains { diverted.contains(CIDR($0.local.address)) }
+        }
+        return found ?? true
+    }
 
     /// Runs until cancelled, then removes the rules. A handoff never gets that far, so the rules survive it.
     package func run() async {

@@ -7,9 +7,16 @@ package struct SocketEntry: Sendable {
     package enum State: UInt8, Sendable {
         case established = 1
         case connecting = 2
+        case finWait1 = 4
+        case finWait2 = 5
         /// A UDP socket has this state until it is connected.
         case unconnected = 7
+        case closeWait = 8
+        case lastAck = 9
         case listening = 10
+
+        /// In these, a TCP connection may still have data to send or to receive.
+        package static let open: [State] = [.established, .finWait1, .finWait2, .closeWait, .lastAck]
     }
 
     package struct End: Sendable, Hashable {

@@ -121,6 +121,7 @@ def test_an_upgrade_and_its_rollback_leave_nothing_over(versions):
             transfers = {way: stack.enter_context(transfer_from(*way, count=1)) for way in ways}
             released = settled_states()
             change_version(world, versions.new, transfers)
+            wait_for("TPROXY's table is gone", lambda: not any("inet gotunnel {" in kernel_state(name) for name in MACHINES))
             upgraded = settled_states()
             change_version(world, versions.old, transfers)
             assert_same(settled_states(), released, "after the rollback, unlike before the upgrade:")

@@ -63,23 +63,45 @@ extension GotunnelClient {
             tasks.addTask {
                 await apiserver?.run(on: self.eventLoop) { plan in self.post { $0.apiservers?.follow(plan) } }
             }
-            var enforcer: RuleEnforcer? = started
-            if enforcer == nil, self.problems.withLock({ $0[Self.key] == nil }) {
-                guard let apiserver else { return }
-                await apiserver.waitUntilDiverted()
-                // `startDiversion` records its own failure in the status, here and below.
-                if !Task.isCancelled { enforcer = try? await self.startDiversion() }
+            var next: RuleEnforcer? = if started == nil { await self.awaitDiversion(of: apiserver) } else { started }
+            while let enforcer = next {
+                await self.divert(apiserver, by: enforcer)
+                next = Task.isCancelled ? nil : await self.awaitDiversion(of: apiserver)
             }
-            while enforcer == nil, await Task.pause(for: .seconds(5)), !self.isDraining {
-                guard !(apiserver?.isRedirected ?? false) || self.pods != nil else {
-                    self.problems.withLock { $0[Self.key] = nil }
-                    continue
-                }
-                enforcer = try? await self.startDiversion()
+        }
+    }
+
+    /// Returns when TPROXY is needed and has started; nil if that will never be.
+    private func awaitDiversion(of apiserver: Interception?) async -> RuleEnforcer? {
+        var enforcer: RuleEnforcer?
+        if self.problems.withLock({ $0[Self.key] == nil }) {
+            guard let apiserver else { return nil }
+            await apiserver.waitUntilDiverted()
+            // `startDiversion` records its own failure in the status, here and below.
+            if !Task.isCancelled { enforcer = try? await self.startDiversion() }
+        }
+        while enforcer == nil, await Task.pause(for: .seconds(5)), !self.isDraining {
+            guard !(apiserver?.isRedirected ?? false) || self.pods != nil else {
+                self.problems.withLock { $0[Self.key] = nil }
+                continue
             }
-            guard let enforcer else { return }
-            tasks.addTask { await self.pods?.run(enforcer) }
-            await enforcer.run()
+            enforcer = try? await self.startDiversion()
+        }
+        return enforcer
+    }
+
+    /// Runs until it is cancelled, or nothing needs TPROXY any more. Then it removes the rules.
+    private func divert(_ apiserver: Interception?, by enforcer: RuleEnforcer) async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await enforcer.run() }
+            if let pods = self.pods {
+                await pods.run(enforcer)
+            } else if let apiserver {
+                await apiserver.retire(enforcer)
+                // `onLoop` fails only after the event loop has ended.
+                try? await self.onLoop { $0.closeInterception() }
+                tasks.cancelAll()
+            }
         }
     }
 }

@@ -50,11 +50,24 @@ final class Interception: Sendable {
     var isRedirected: Bool { self.plan.withLock { $0.carriage.isRedirected } }
 
     /// Returns when the node network has turned out not to carry the connections, or when it is cancelled.
-    func waitUntilDiverted() async { for await _ in self.diversionDue.stream { return } }
+    func waitUntilDiverted() async {
+        for await _ in self.diversionDue.stream where !self.isRedirected { return }
+    }
 
     func divert(by enforcer: RuleEnforcer) {
         self.enforcer.withLock { $0 = enforcer }
         self.lookupsDue.continuation.yield()
+    }
+
+    /// Returns when the node network has taken over and the last diverted connection has ended, or when it is cancelled.
+    func retire(_ enforcer: RuleEnforcer) async {
+        // Twice in a row, because a connection may be under way while the node network takes over.
+        var idleChecks: Int = 0
+        while idleChecks < 2, await Task.pause(for: RoutingChanges.checkInterval) {
+            let isIdle: Bool = self.isRedirected ? await !enforcer.hasApiserverConnections() : false
+            idleChecks = isIdle ? idleChecks + 1 : 0
+        }
+        self.enforcer.withLock { $0 = nil }
     }
 
     /// Runs until cancelled.
