@@ -41,12 +41,15 @@ import Testing
         #expect(service.isHealthy && self.next(&service) == ["b"])
     }
 
-    @Test(arguments: [("", ["a:1"]), (", health: {type: none}", []), (", health: {}", ["a:1", "b:1"])])
-    func dialsCountOnlyWhereNoCheckIsWritten(health: String, checked: [String]) throws {
+    @Test(arguments: [
+        ("", true, ["a:1", "b:1"]), (", health: {type: passive}", true, ["a:1"]), (", health: {type: none}", false, []),
+        (", health: {}", false, ["a:1", "b:1"]),
+    ])
+    func dialsCountOnlyWhereNoCheckIsWritten(health: String, dialsCount: Bool, checked: [String]) throws {
         var service = try self.service(health)
         #expect(service.targetsToCheck.isEmpty == (checked.count < 2))
         for _ in 0..<2 { _ = service.record(.dial(failure: "refused"), of: self.targets[0]) }
-        #expect(service.targets[0].hasFailed == health.isEmpty && service.targetsToCheck.map(\.description) == checked)
+        #expect(service.targets[0].hasFailed == dialsCount && service.targetsToCheck.map(\.description) == checked)
     }
 
     @Test func connectionsAreAbandonedOnlyOnAFailedTargetWhileAHealthyOneExists() throws {

@@ -130,11 +130,11 @@ package final class KubernetesWatcher: Sendable {
     }
 
     /// The status with which the apiserver there answers `/readyz` with the kubeconfig's credentials; nil if it does not. They are
-    /// sent only to a certificate that is valid under the kubeconfig.
-    package func readiness(at address: HostPort, timeout: Duration, group: any EventLoopGroup) async -> UInt? {
+    /// sent only to a certificate that is valid under the kubeconfig. Throws `connectTimeout` if it hangs.
+    package func readiness(at address: HostPort, timeout: Duration, group: any EventLoopGroup) async throws -> UInt? {
         // The watches report a kubeconfig that cannot be read.
         guard let config = try? Kubeconfig.load(path: self.path, files: self.files) else { return nil }
-        return await APIClient.readiness(config.moved(to: address), timeout: timeout, group: group)
+        return try await APIClient.readiness(config.moved(to: address), timeout: timeout, group: group)
     }
 
     /// Returns whether the apiserver answers at another address than the one that has just failed, which later requests then use.

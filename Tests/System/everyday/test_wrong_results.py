@@ -181,3 +181,19 @@ def test_a_redial_does_not_hide_why_a_worker_is_refused(pair):
         assert "does not know this token" in worker.status()["reason"]
     finally:
         server.send_signal(signal.SIGCONT)
+
+
+def test_a_service_without_a_check_follows_its_target_and_takes_none_of_its_connections(pair):
+    c1, (port,) = pair.controllers[0], free_ports(1)
+    pair.run(c1, "service", "add", "web", port)
+
+    def wait_until_healthy(wanted):
+        wait_for(f"healthy is {wanted}", lambda: [row["healthy"] for row in c1.status()["services"]] == [wanted])
+
+    wait_until_healthy(False)
+    with socket.create_server((LOOPBACK, port)) as listener:
+        wait_until_healthy(True)
+        listener.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            listener.accept()
+    wait_until_healthy(False)

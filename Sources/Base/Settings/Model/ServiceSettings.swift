@@ -20,6 +20,11 @@ package struct ServiceSettings: Sendable, Equatable {
         self.name = name
         self.targets = targets
     }
+
+    /// Whether the target gets a check of which its program notices nothing.
+    package func isCheckedHalfOpen(_ target: TargetAddress) -> Bool {
+        self.health.kind == .passive && self.health.isDefault && self.portProtocol == .tcp && target.hostPort != nil
+    }
 }
 
 /// A target's health check.
@@ -52,12 +57,15 @@ package struct HealthSettings: Sendable, Equatable {
     package var asksApiserver = false
     /// For https: skip certificate verification. The check sends no credentials.
     package var insecure = false
+    /// False where `health` is written.
+    private(set) var isDefault: Bool = true
 
     package init() {}
 
     /// The defaults of a kind.
     init(_ kind: Kind) {
         self.kind = kind
+        self.isDefault = false
         // kubeadm's own probe gives a loaded apiserver 15 s. One that hangs should not get new connections for that long.
         if kind == .http || kind == .https {
             timeout = .seconds(15)

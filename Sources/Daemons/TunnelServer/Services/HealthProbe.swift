@@ -22,6 +22,9 @@ struct HealthProbe: Sendable {
         if health.kind == .passive, service.portProtocol == .udp {
             return await UDPProbe.check(target, timeout: health.timeout, group: self.group)
         }
+        if service.isCheckedHalfOpen(address) {
+            return await TCPProbe.knock(at: target, timeout: health.timeout, group: self.group)
+        }
         if health.asksApiserver { return await self.checkApiserver(target, address.hostPort, timeout: health.timeout) }
         guard health.kind == .http || health.kind == .https else {
             return await TCPProbe.check(target, timeout: health.timeout, group: self.group)
@@ -48,7 +51,7 @@ struct HealthProbe: Sendable {
             var code: UInt = try await HTTPProbe(path: "/readyz", at: address, .unverified).status(
                 over: connection, timeout: timeout)
             if code == HTTPResponseStatus.unauthorized.code, let address {
-                code = await self.watcher?.readiness(at: address, timeout: timeout, group: self.group) ?? code
+                code = try await self.watcher?.readiness(at: address, timeout: timeout, group: self.group) ?? code
             }
             return code < 500 ? nil : "HTTP status \(code)"
         } catch ChannelError.connectTimeout {

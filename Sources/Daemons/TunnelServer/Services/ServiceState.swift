@@ -54,7 +54,7 @@ struct ServiceState: Sendable {
         switch self.settings.health.kind {
         case .tcp, .http, .https: self.targets.map(\.address)
         // No stream goes to a failed target while another is healthy, so only a check can see it recover.
-        case .passive: self.targets.filter(\.hasFailed).map(\.address)
+        case .passive: self.targets.filter { $0.hasFailed || self.settings.isCheckedHalfOpen($0.address) }.map(\.address)
         case .off: []
         }
     }

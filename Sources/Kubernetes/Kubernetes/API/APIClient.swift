@@ -44,11 +44,18 @@ struct APIClient: Sendable {
         return isAnswered
     }
 
-    /// The status of `/readyz`; nil if no server with a valid certificate answers.
-    static func readiness(_ config: Kubeconfig, timeout: Duration, group: any EventLoopGroup) async -> UInt? {
+    /// The status of `/readyz`; nil if no server with a valid certificate is there. Throws `connectTimeout` if it hangs.
+    static func readiness(_ config: Kubeconfig, timeout: Duration, group: any EventLoopGroup) async throws -> UInt? {
         guard let client = try? APIClient(config, group: group) else { return nil }
-        let status: UInt? = try? await client.http.execute(client.request("/readyz"), timeout: TimeAmount(timeout)).status.code
+        var status: UInt?
+        var hangs: Bool = false
+        do {
+            status = try await client.http.execute(client.request("/readyz"), timeout: TimeAmount(timeout)).status.code
+        } catch {
+            hangs = error as? HTTPClientError == .deadlineExceeded
+        }
         await client.shutdown()
+        if hangs { throw ChannelError.connectTimeout(TimeAmount(timeout)) }
         return status
     }
 

@@ -22,18 +22,40 @@ package enum TCPProbe {
         }
     }
 
+    /// As `check`, but the target's program never gets the connection: Linux holds the handshake's last ACK back for 200 ms if
+    /// TCP_DEFER_ACCEPT is set, and a reset takes its place.
+    package static func knock(at target: DialTarget, timeout: Duration, group: any EventLoopGroup) async -> String? {
+        let eventLoop: any EventLoop = group.next()
+        let bootstrap: ClientBootstrap = Self.bootstrap(on: eventLoop, timeout: timeout)
+            .channelOption(.tcpOption(.init(rawValue: TCP_DEFER_ACCEPT)), value: 1)
+        let ended: EventLoopFuture<Void> = Self.connect(bootstrap, to: target, on: eventLoop).map { channel in
+            channel.setResetsOnClose(true)
+            channel.close(promise: nil)
+        }
+        do { try await ended.get() } catch { return ConnectFailure(error, target).reason }
+        return nil
+    }
+
     /// Connects, and sends the PROXY header if the target expects one: it would log a connection without it as an error.
     /// The header has the connection's own addresses, because some servers reject one without any.
     package static func connect(
         to target: DialTarget, timeout: Duration, on eventLoop: any EventLoop
     ) -> EventLoopFuture<any Channel> {
-        let bootstrap = ClientBootstrap(group: eventLoop).connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
-        let connected =
-            target.loopback.map(bootstrap.connect(to:)) ?? bootstrap.reach(host: target.host, port: target.port, on: eventLoop)
+        let connected = Self.connect(Self.bootstrap(on: eventLoop, timeout: timeout), to: target, on: eventLoop)
         guard let version = target.proxyProtocol else { return connected }
         return connected.flatMap { channel in
             let header = ProxyHeader(source: channel.localAddress, destination: channel.remoteAddress)
             return channel.writeAndFlush(header.encoded(version)).map { channel }
         }
+    }
+
+    private static func bootstrap(on eventLoop: any EventLoop, timeout: Duration) -> ClientBootstrap {
+        ClientBootstrap(group: eventLoop).connectTimeout(.nanoseconds(timeout.wholeNanoseconds))
+    }
+
+    private static func connect(
+        _ bootstrap: ClientBootstrap, to target: DialTarget, on eventLoop: any EventLoop
+    ) -> EventLoopFuture<any Channel> {
+        target.loopback.map(bootstrap.connect(to:)) ?? bootstrap.reach(host: target.host, port: target.port, on: eventLoop)
     }
 }
