@@ -9,7 +9,8 @@ import Testing
 
 @Suite struct NodeNameTests {
     private func refusal(
-        of address: String = "192.168.1.10", names: String = "pi", replaces: Bool = false, _ change: (inout NodeNameCheck) -> Void
+        of address: String = "192.168.1.10", from source: String = "198.51.100.11", isNode: Bool = true, names: String = "pi",
+        replaces: Bool = false, _ change: (inout NodeNameCheck) -> Void
     ) throws -> String {
         var check = NodeNameCheck(name: "pi")
         check.node = Node(name: "pi", addresses: [try #require(Host("10.0.0.21"))])
@@ -17,7 +18,16 @@ import Testing
         let invitation = InvitationRecord(
             terms: InvitationTerms(role: .worker, names: try NamePattern(names), expires: Timestamp(milliseconds: 0)),
             key: AuthenticationKey(tokenID: "a", revealed: Array(repeating: 1, count: 32)), usesLeft: 1, replaces: replaces)
-        return check.refusal(ofMachineWith: [try #require(IPAddress(address))], invitedBy: invitation) ?? "none"
+        var applicant = Applicant()
+        applicant.addresses = [try #require(IPAddress(address))]
+        applicant.isNode = isNode
+        return check.refusal(of: applicant, from: IPAddress(source), invitedBy: invitation) ?? "none"
+    }
+
+    @Test func aNewMachineInAnotherHomeIsNotTheNodeWithItsNameAndAddress() throws {
+        #expect(try self.refusal(of: "10.0.0.21", isNode: false) { _ in }.contains("another machine's Node"))
+        #expect(try self.refusal(of: "10.0.0.21", isNode: false) { $0.isServer = true }.contains("name of a controller"))
+        #expect(try self.refusal(of: "10.0.0.21", from: "10.0.0.21", isNode: false) { _ in } == "none")
     }
 
     @Test func anotherMachinesNodeKeepsItsName() throws {

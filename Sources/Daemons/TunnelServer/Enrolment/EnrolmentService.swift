@@ -139,11 +139,11 @@ final class EnrolmentService: DialerKeys, EnrolmentResponder {
         }
         var known: Applicant = applicant
         if let addresses = applicant.addresses, let check = NodeNameCheck(name, in: self.shared) {
-            if let refusal = check.refusal(ofMachineWith: addresses, invitedBy: invitation) {
+            let source: IPAddress? = HostPort(peer.address)?.address?.unmapped
+            if let refusal = check.refusal(of: applicant, from: source, invitedBy: invitation) {
                 throw EnrolmentError(.refused, refusal)
             }
-            known.ownNode = check.ownNode(
-                ofMachineWith: addresses, source: HostPort(peer.address)?.address?.unmapped, in: self.shared)
+            known.ownNode = check.ownNode(ofMachineWith: addresses, source: source, in: self.shared)
         } else if let address = records.worker(name)?.place.nodeIP {
             known.ownNode = self.shared.node(withInternalIP: address).map { Applicant.OwnNode(name: $0.name, address: address) }
         }

@@ -5,8 +5,8 @@ import Kubernetes
 /// Decides whether a new worker may become the Node of its name. Kubernetes has one Node for a name, and a second kubelet would take
 /// it over. Pure.
 ///
-/// A machine is recognised by having one of the Node's addresses. If two machines have both the same name and, say, 192.168.1.10
-/// in different homes, the second one passes.
+/// Two homes may both have a `raspberrypi` at 192.168.1.10, so having one of the Node's addresses is not enough. The machine must
+/// also be a Node already, call from that address, or be invited for it.
 struct NodeNameCheck {
     let name: String
     /// Whether a server has the name.
@@ -16,8 +16,11 @@ struct NodeNameCheck {
     var isLeftByWorker: Bool = false
 
     /// Nil if it may.
-    func refusal(ofMachineWith addresses: [IPAddress], invitedBy invitation: InvitationRecord) -> String? {
-        let isSameMachine: Bool = addresses.contains { self.node?.addresses.contains(.address($0)) ?? false }
+    func refusal(of applicant: Applicant, from source: IPAddress?, invitedBy invitation: InvitationRecord) -> String? {
+        let isSameMachine: Bool = (applicant.addresses ?? []).contains { address in
+            let hasProof: Bool = applicant.isNode || address == source || address == invitation.place.nodeIP
+            return hasProof && self.node?.addresses.contains(.address(address)) ?? false
+        }
         guard !isSameMachine else { return nil }
         let invite: String = invitation.terms.names.isExact ? "get an invitation with gotunnelctl invite NAME, and " : ""
         let remedy = "choose another name: \(invite)repeat this command with --name NAME"
