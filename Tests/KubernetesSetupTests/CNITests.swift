@@ -154,9 +154,15 @@ import Yams
     @Test(arguments: [
         (#""Type": "host-gw""#, "--pod-network"), (#""Type": "vxlan", "DirectRouting": true"#, "--pod-network"),
         (#""Type": "wireguard""#, "allow_ports: [51820]"), (#""Type": "vxlan", "Port": 8473"#, "allow_ports: [8473]"),
+        (#""type": "vxlan", "Directrouting": true"#, "--pod-network"),
+        (#""Type": "wireguard", "ListenPort": 51900"#, "allow_ports: [51900]"),
     ])
     func flannelsOtherBackendsGetAWarning(backend: String, words: String) throws {
         #expect(try self.flannel("args: []", backend: backend).allWarnings.first?.contains(words) == true)
+    }
+
+    @Test func flannelsWireGuardHasASecondPortForIPv6() {
+        #expect(CNI.flannel(backend: .init(type: "wireguard"), hasIPv6: true).neededPorts.flatMap(\.ports) == [51_820, 51_821])
     }
 
     @Test func calicosManifestGetsTheVariable() throws {
@@ -198,7 +204,7 @@ import Yams
         let cni = CNI.calico(try self.daemonSet("name: calico-node"), installation: nil, pools: [pool])
         #expect(cni.warnings.count { $0.contains("VXLAN is several times faster") } == notes)
         #expect(cni.hasOverlay)
-        #expect(CNI.flannel(backend: "ipip").warnings.first?.contains("VXLAN is several times faster") == true)
+        #expect(try self.flannel("args: []", backend: #""Type": "ipip""#).warnings.first?.contains("times faster") == true)
     }
 
     @Test func ciliumNeedsOnlyItsTunnel() {
@@ -211,5 +217,5 @@ import Yams
 
 extension CNI {
     /// As `init` shows them in a new cluster.
-    fileprivate var allWarnings: [String] { self.warnings + self.neededPorts.compactMap { $0.hazard { _ in false }?.warning } }
+    fileprivate var allWarnings: [String] { self.warnings + self.neededPorts.compactMap { $0.hazard(admitted: [])?.warning } }
 }

@@ -47,7 +47,7 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     package var isAny: Bool { bytes.allSatisfy { $0 == 0 } }
 
     /// Whether it is in one of the IPv4 ranges of RFC 1918.
-    package var isPrivate: Bool { ipv4.map { $0 >> 24 == 10 || $0 >> 20 == 0xAC1 || $0 >> 16 == 0xC0A8 } ?? false }
+    package var isPrivate: Bool { !isIPv6 && CIDR.privateRanges.contains { $0.contains(self) } }
 
     /// Whether the internet can route it.
     package var isPublic: Bool { isRoutable && !CIDR.nonPublic.contains { $0.contains(self) } }
@@ -169,10 +169,13 @@ package struct CIDR: Sendable, Hashable, CustomStringConvertible {
 extension CIDR {
     /// The range of RFC 6598. The customers of a carrier's NAT have their addresses there, and so do the machines of Tailscale.
     package static let sharedAddresses = CIDR(around: IPAddress(ipv4: 0x6440_0000), length: 10)
+    /// The ranges of RFC 1918, and IPv6's unique local addresses.
+    package static let privateRanges: [CIDR] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"].compactMap {
+        CIDR($0)
+    }
     /// The shared, private, unique local and link-local ranges.
     package static let nonPublic: [CIDR] =
-        [sharedAddresses]
-        + ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "169.254.0.0/16", "fc00::/7", "fe80::/10"].compactMap { CIDR($0) }
+        [sharedAddresses] + privateRanges + ["169.254.0.0/16", "fe80::/10"].compactMap { CIDR($0) }
 
     /// IPv4 comes before IPv6, and a range before those within it.
     package static func precedes(_ one: CIDR, _ other: CIDR) -> Bool {

@@ -64,6 +64,11 @@ package struct PortRange: Sendable, Hashable, CustomStringConvertible {
     package var description: String { first == last ? "\(first)" : "\(first)-\(last)" }
 }
 
+extension [PortRange] {
+    /// The ports that none of the ranges has.
+    package func lacking(_ ports: [Int]) -> [Int] { ports.filter { port in !contains { ($0.first...$0.last).contains(port) } } }
+}
+
 /// SHA-256 of a server's leaf certificate (DER), by which a client knows the server.
 package struct CertificatePin: Sendable, Hashable, CustomStringConvertible {
     /// 32 bytes.

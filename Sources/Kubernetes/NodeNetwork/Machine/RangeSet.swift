@@ -37,9 +37,6 @@ struct RangeSet: Sendable {
 }
 
 extension CIDR {
-    /// The ranges of RFC 1918, and IPv6's unique local addresses.
-    static let privateRanges: [CIDR] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"].compactMap { CIDR($0) }
-
     /// A default route has the length 0, or 1 in the two halves with which a VPN overrides it.
     var isDefault: Bool { self.length <= 1 }
 }

@@ -3,29 +3,38 @@ import FoundationEssentials
 import Settings
 
 extension CNI {
-    /// `net-conf.json`.
-    private struct FlannelNetwork: Decodable {
-        struct Backend: Decodable {
-            enum CodingKeys: String, CodingKey { case type = "Type", isDirect = "DirectRouting", port = "Port" }
-            let type: String?
-            let isDirect: Bool?
-            let port: Int?
-        }
-
+    struct FlannelBackend: Decodable {
         enum CodingKeys: String, CodingKey {
-            case backend = "Backend", pool = "Network", hasIPv6 = "EnableIPv6", ipv6Pool = "IPv6Network"
+            case type, port
+            case isDirect = "directrouting", wireGuardPort = "listenport", wireGuardIPv6Port = "listenportv6"
         }
-        let backend: Backend?
+        var type: String?
+        var isDirect: Bool?
+        var port: Int?
+        var wireGuardPort: Int?
+        var wireGuardIPv6Port: Int?
+    }
+
+    /// `net-conf.json`, with its keys in lower case, because flannel ignores their case.
+    private struct FlannelNetwork: Decodable {
+        enum CodingKeys: String, CodingKey { case backend, pool = "network", hasIPv6 = "enableipv6", ipv6Pool = "ipv6network" }
+        let backend: FlannelBackend?
         let pool: String?
         let hasIPv6: Bool?
         let ipv6Pool: String?
+
+        /// Nil if flannel could not read it either.
+        static func decode(_ text: String) -> FlannelNetwork? {
+            // No value that counts here has a case.
+            try? JSONDecoder().decode(Self.self, from: Data(text.lowercased().utf8))
+        }
     }
 
     /// - Parameter configuration: `net-conf.json`.
     static func flannel(_ daemonSet: Workload, configuration: String?) -> CNI {
-        let network = configuration.flatMap { try? JSONDecoder().decode(FlannelNetwork.self, from: Data($0.utf8)) }
-        var cni = Self.flannel(backend: network?.backend?.type, port: network?.backend?.port)
+        let network = configuration.flatMap(FlannelNetwork.decode)
         let hasIPv6: Bool = network?.hasIPv6 ?? false
+        var cni = Self.flannel(backend: network?.backend ?? FlannelBackend(), hasIPv6: hasIPv6)
         cni.pools = [network?.pool, hasIPv6 ? network?.ipv6Pool : nil].compactMap { $0.flatMap { CIDR($0) } }
         // With DirectRouting, flannel mistakes a route without a gateway, such as those of the device, for a shared LAN.
         if network?.backend?.isDirect == true {
@@ -45,13 +54,15 @@ extension CNI {
     }
 
     /// Also for the one that is built into k3s, which takes its flags on each agent.
-    static func flannel(backend: String?, port: Int? = nil) -> CNI {
+    static func flannel(backend: FlannelBackend, hasIPv6: Bool) -> CNI {
         var cni = CNI(name: "flannel")
-        switch backend {
-        case nil, "vxlan": cni.check(overlayPort: port ?? 0)
+        switch backend.type {
+        case nil, "vxlan": cni.check(overlayPort: backend.port ?? 0)
         case "ipip": cni.warnings = [Self.slowIPIP("flannel", remedy: "set its backend to vxlan")]
-        case let type? where type == "udp" || type.hasPrefix("wireguard"):
-            cni.neededPorts = [NeededPorts(udp: port ?? (type == "udp" ? 8_285 : 51_820), for: "flannel's backend \(type)")]
+        case "udp": cni.neededPorts = [NeededPorts(udp: backend.port ?? 8_285, for: "flannel's backend udp")]
+        case let type? where type.hasPrefix("wireguard"):
+            let ports: [Int] = [backend.wireGuardPort ?? 51_820] + (hasIPv6 ? [backend.wireGuardIPv6Port ?? 51_821] : [])
+            cni.neededPorts = [NeededPorts(subject: "flannel's backend \(type)", transport: "UDP", ports: ports)]
         case "extension":
             cni.markOutOfReach(
                 "flannel's backend extension, which k3s's vpn-auth selects, has no overlay, so pods on workers will be out of "

@@ -99,7 +99,8 @@ struct CNI: Equatable {
         name: "none", reach: .unknown,
         warnings: [
             """
-            The cluster has no CNI yet. Install one with an overlay, and with its setting:
+            The cluster has no CNI yet. Unless its distribution brings one, as k3s does, install one with an overlay,
+            and with its setting:
 
               flannel  the variable FLANNELD_IFACE from status.podIP
               Calico   IP_AUTODETECTION_METHOD=\(Self.calicoMethod), or with its operator

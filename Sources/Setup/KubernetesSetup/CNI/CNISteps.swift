@@ -96,8 +96,11 @@ struct CNISteps: Sendable {
         }
         if let cni = find(CNI.kubeRouterContainer).map(CNI.kubeRouter), cni != .unknown { return (cni, nil) }
         let nodes = try await self.kubectl.controlPlaneNodes()
-        if let backend = nodes.lazy.compactMap({ $0.metadata.annotations?["flannel.alpha.coreos.com/backend-type"] }).first {
-            return (.flannel(backend: backend), nil)
+        func flannels(_ key: String) -> String? {
+            nodes.lazy.compactMap { $0.metadata.annotations?["flannel.alpha.coreos.com/\(key)"] }.first
+        }
+        if let type = flannels("backend-type") {
+            return (.flannel(backend: .init(type: type), hasIPv6: flannels("public-ipv6") != nil), nil)
         }
         let isMissing = nodes.contains {
             ($0.status?.conditions ?? []).compactMap(\.message).contains { $0.contains("NetworkPluginNotReady") }

@@ -73,7 +73,7 @@ package struct ControllerHazards: Sendable {
         // Before `init`, no server answers and nothing is admitted.
         let text: String? = try? await AdminClient(socket: self.machine.adminSocket(of: .server)).settings().text
         let admitted: [PortRange] = text.flatMap { try? SharedSettings(parsing: $0, name: "settings").nodePorts } ?? []
-        return needs.compactMap { $0.hazard { port in admitted.contains { ($0.first...$0.last).contains(port) } } }
+        return needs.compactMap { $0.hazard(admitted: admitted) }
     }
 
     /// Each Node that runs the mirror has a label. The registry itself is at the supervisor's port, which is 6443 with k3s.

@@ -1,4 +1,5 @@
 import Provisioning
+import Settings
 
 /// Something in other software that a Node in a distant network breaks. `init` and `join` say it beforehand, and `doctor` repeats it
 /// for as long as it holds.
@@ -57,8 +58,8 @@ struct NeededPorts: Equatable, Sendable {
     }
 
     /// Nil if all are admitted.
-    func hazard(admitting isAdmitted: (Int) -> Bool) -> Hazard? {
-        let refused: [Int] = self.ports.filter { !isAdmitted($0) }
+    func hazard(admitted: [PortRange]) -> Hazard? {
+        let refused: [Int] = admitted.lacking(self.ports)
         let missing: [String] = refused.map(\.description)
         guard !missing.isEmpty else { return nil }
         return Hazard(

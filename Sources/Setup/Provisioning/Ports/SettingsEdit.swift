@@ -36,7 +36,7 @@ package enum SettingsEdit {
     /// Returns `text` itself if `allow_ports` has these already.
     package static func admitting(_ ports: [Int], in text: String) throws -> String {
         let admitted: [PortRange] = try SharedSettings(parsing: text, name: "settings").nodePorts ?? []
-        let missing: [Int] = ports.filter { port in !admitted.contains { ($0.first...$0.last).contains(port) } }
+        let missing: [Int] = admitted.lacking(ports)
         guard !missing.isEmpty else { return text }
         let entries: [String] = admitted.map(\.description) + missing.map(\.description)
         return try Self.setting("allow_ports", under: "kubernetes", to: .list(entries.map { .text($0, quoted: false) }), in: text)
