@@ -37,6 +37,7 @@ import Testing
         #expect(self.rows.blames(.nodes, .warning, "--flannel-iface"))
         self.health.node.addresses.append(.address(external))
         #expect(self.rows.blames(.nodes, .warning, "without node-external-ip"))
+        #expect(self.rows.blames(.nodes, .warning, "public-ip-overwrite"))
     }
 
     @Test mutating func theLowestLayerThatFailsIsTheCause() {

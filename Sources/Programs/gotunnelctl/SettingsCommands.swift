@@ -13,8 +13,8 @@ struct SettingsCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings", abstract: "Show and change the cluster settings.",
         discussion: """
-            The cluster stores services, clients, exposures.ports, exposures.allow_bind and redundancy. With the node \
-            network, it also stores these under kubernetes:
+            The cluster stores services, clients, exposures.ports, exposures.allow_bind, exposures.shared, metrics and \
+            redundancy. With the node network, it also stores these under kubernetes:
 
               allow_ports      further ports that the Nodes admit from the tunnel
               lan_hosts        hosts in the controllers' network that workers reach
@@ -22,6 +22,7 @@ struct SettingsCommands: AsyncParsableCommand {
               pod_ports        whether the ports of host-network pods are admitted
               prefer_networks  networks that a direct link should use
               avoid_networks   networks that it must not use
+              isolated_nodes   Nodes without gotunnel that need not reach the workers
               distribution     k3s, rke2, k0s or microk8s, if the Nodes do not tell
 
             init turns direct_links and pod_ports on, and they stay on until they are set to false.

@@ -78,7 +78,8 @@ struct HazardExamination: Sendable {
         if let failure = await access.failure(toReach: name) {
             return Finding(
                 .kubelet, .fault, about: name, "answers this machine, but not the apiserver: \(failure)",
-                remedy: "look at the apiserver's proxy, its egress selector and its --kubelet-* flags")
+                remedy: "look at the apiserver's proxy and egress selector, and begin its --kubelet-preferred-address-types with "
+                    + "InternalIP")
         }
         return await access.runtimeFailure(of: name).map {
             Finding(

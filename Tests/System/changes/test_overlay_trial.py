@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from tunnelkit import distribution, kubeapi
 from tunnelkit.commands import attempt, wait_for
 from tunnelkit.hosts import counting, run
 
@@ -91,3 +92,10 @@ def test_an_isolated_node_gets_no_packet_that_it_would_answer_unencrypted(site):
     with counting("n1", "prerouting", "ip saddr 198.19.0.0/16") as arrived:
         assert not site.reaches("w1", "n1")
         assert arrived() == 0
+
+
+def test_a_controller_whose_internal_ip_is_its_routers_is_told_so(world):
+    world.site("cloud", "203.0.113.11", c1="10.0.0.11")
+    world.init("c1")
+    world.put(kubeapi.NODES, distribution.controller_node("c1", "203.0.113.11", ""))
+    wait_for("invite names the cause", lambda: "on no interface of the controller c1" in world.type("c1", "invite", "w1").stderr)

@@ -66,7 +66,9 @@ struct GuardDrops: Sendable {
         }
         return switch key.kind {
         case .overlay: "the CNI's overlay is sent there, but no Node has that address; make the CNI use each Node's InternalIP"
-        case .other: "a connection that began in the tunnel has outlived its entry in lan_hosts, or its Node; restart its program"
+        case .other:
+            "a connection that began in the tunnel has outlived its entry in lan_hosts, or its Node; restart its program. "
+                + "Or a DNAT rule sends a Node's packets there; delete that rule"
         }
     }
 }

@@ -1,6 +1,7 @@
 import Addresses
 import AdminModel
 import Kubernetes
+import KubernetesSetup
 
 /// One row for each Node, with the lowest layer that fails as its cause.
 enum NodeHealthDiagnosis {
@@ -193,8 +194,10 @@ enum NodeHealthDiagnosis {
         }
         if announcesExternalIP {
             return health.route == nil
-                ? "start the k3s servers without flannel-external-ip, unless Nodes reach each other only at those addresses"
-                : "start k3s there without node-external-ip"
+                ? "unless Nodes reach each other only at those addresses, start the k3s servers without flannel-external-ip. "
+                    + "Then run \(K3sAnnotations.removal(from: health.node.name, withExternalIP: false)), and restart k3s there"
+                : "run \(K3sAnnotations.removal(from: health.node.name, withExternalIP: true)), and start k3s there without "
+                    + "node-external-ip"
         }
         return health.route == nil
             ? "start k3s there with --flannel-iface and the interface that has the InternalIP"

@@ -47,7 +47,7 @@ extension SetupTrial {
         let targets: [HostPort] = agent.apiservers(endpointHost: self.record.apiserverHost, isNode: isNode)
         let remedy =
             "check that address in the kubelet's or the agent's files, that the apiserver runs, and that the controller's firewall "
-            + "admits the port from node_cidr"
+            + "admits the port from node_cidr. A virtual address, as of kube-vip, needs an entry in lan_hosts"
         let network: NodeNetworkStatus = try DaemonStatus.client(status).nodeNetwork()
         let result: Result? = await Self.handshake(with: targets, through: network, trusting: authorities, remedy: remedy)
         guard case .failed(let reason, _)? = result else { return result ?? .needless("intercept_apiserver is false") }

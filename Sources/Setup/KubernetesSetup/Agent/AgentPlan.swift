@@ -104,7 +104,8 @@ struct AgentPlan {
         if self.result.distribution == .k3s, let external = self.result.externalIPs.first(where: isOther) {
             warnings.append(
                 "\(sets("node-external-ip", external)). If the k3s server has flannel-external-ip, flannel announces that address, "
-                    + "and metrics-server dials the kubelet there, outside the tunnel. Then \(self.removal(of: external)).")
+                    + "and metrics-server dials the kubelet there, outside the tunnel. Then \(self.removal(of: external)). "
+                    + "If the Node exists, first run \(K3sAnnotations.removal(from: "NAME", withExternalIP: true)).")
         }
         if let (key, listener) = self.result.kubeletListener, isOther(listener) {
             warnings.append(

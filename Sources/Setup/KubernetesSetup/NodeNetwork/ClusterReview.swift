@@ -45,8 +45,9 @@ struct ClusterReview {
         return
             "flannel announces \(Self.list(mismatches)). The tunnel carries the workers' part of that overlay only by IPv4, and "
             + "the other Nodes send theirs to that address, unencrypted. "
-            + "Start k3s there with --flannel-iface and the interface that has the InternalIP"
-            + (isK3s ? "." : ", or restart flannel's pod there.")
+            + (isK3s
+                ? "Start k3s there with --flannel-iface and the interface that has the InternalIP."
+                : "Restart flannel's pod there, or start k3s with --flannel-iface and the interface that has the InternalIP.")
     }
 
     /// A kubelet reports only one address unless it is told otherwise.

@@ -138,8 +138,8 @@ struct KubeletAddress: Sendable {
         guard !restarted.uses(address) else { return .done }
         throw SetupError(
             .configuration,
-            "the kubelet's unit does not take KUBELET_EXTRA_ARGS from \(file); start it with --node-ip=\(address), "
-                + "then repeat this command")
+            "the kubelet's unit does not take KUBELET_EXTRA_ARGS from \(file), or overrides it; see systemctl cat kubelet. Start "
+                + "it with --node-ip=\(address), then repeat this command")
     }
 
     /// Nil unless it runs for `settleTime` without a break.

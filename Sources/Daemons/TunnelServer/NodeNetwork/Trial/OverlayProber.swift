@@ -62,13 +62,14 @@ struct OverlayProber: Sendable {
         var nodes: [WayBackVerdict.Node] = WayBack(shared: self.shared).nodes.filter { $0.value != own }
             .sorted { $0.value < $1.value }.map { WayBackVerdict.Node(name: $0.value, address: $0.key) }
         guard !nodes.isEmpty else { return nil }
+        let peers: [String] = self.shared.directory.otherServers.filter { $0.member.state == .alive }.map(\.member.name)
         for index in nodes.indices {
             let name: String = nodes[index].name
             nodes[index].isControlPlane = self.shared.routing.watcher?.withView { $0.node(named: name)?.isControlPlane } ?? false
+            nodes[index].hasServer = name == self.shared.name || peers.contains(name)
             nodes[index].isEnrolled = self.shared.enrolment.worker(name) != nil
         }
         // At another site, a Node may have its way through another controller.
-        let peers: [String] = self.shared.directory.otherServers.filter { $0.member.state == .alive }.map(\.member.name)
         for controllers in [[self.shared.name], peers] {
             let open: [Int] = nodes.indices.prefix(Self.nodeLimit).filter { !nodes[$0].hasWay }
             let calls: [(controller: String, indices: [Int], probes: [Probe])] = controllers.flatMap { controller in

@@ -64,6 +64,8 @@ struct WayBackVerdict {
         let address: NodeAddress
         var isControlPlane: Bool = false
         var isEnrolled: Bool = false
+        /// Whether a running server has its name. That server has then not found the Node's address on its machine.
+        var hasServer: Bool = false
         /// One for each controller that has tried it. A `reason` is the InternalIP of one that could be its router.
         var outcomes: [Probe.Outcome] = []
 
@@ -78,6 +80,12 @@ struct WayBackVerdict {
     var refusal: String? {
         let cutOff: [Node] = self.nodes.filter(\.isCutOff)
         guard let first = cutOff.first else { return nil }
+        if let own = cutOff.first(where: \.hasServer) {
+            return
+                "the Node \(own.name) has the InternalIP \(own.address), which is on no interface of the controller \(own.name), "
+                + "so nothing can answer the workers there. Give its kubelet or k3s a --node-ip that ip address shows. With k3s, "
+                + "give a NAT's public address as --node-external-ip"
+        }
         let names: String = PrintableText.list(cutOff.map(\.name), limit: 5)
         let router: IPAddress? = first.outcomes.compactMap { $0.reason.flatMap { IPAddress($0) } }.first
         let route: String =
