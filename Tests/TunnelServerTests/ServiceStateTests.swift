@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("", true, ["a:1", "b:1"]), (", health: {type: passive}", true, ["a:1"]), (", health: {type: none}", false, []),
+        ("", true, ["a:1"]), (", health: {type: passive}", true, ["a:1"]), (", health: {type: none}", false, []),
         (", health: {}", false, ["a:1", "b:1"]),
     ])
     func dialsCountOnlyWhereNoCheckIsWritten(health: String, dialsCount: Bool, checked: [String]) throws {
@@ -50,6 +50,16 @@ import Testing
         #expect(service.targetsToCheck.isEmpty == (checked.count < 2))
         for _ in 0..<2 { _ = service.record(.dial(failure: "refused"), of: self.targets[0]) }
         #expect(service.targets[0].hasFailed == dialsCount && service.targetsToCheck.map(\.description) == checked)
+    }
+
+    @Test func aTargetOnLoopbackIsCheckedUnaskedButAbandonedOnlyAfterACallerHasFailed() throws {
+        let local = TargetAddress.network(try #require(HostPort("127.0.0.1:80")))
+        var service = ServiceState(ServiceSettings(name: "s", targets: [local, self.targets[0]]))
+        #expect(service.targetsToCheck == [local])
+        for _ in 0..<2 { _ = service.record(.check(failure: "refused", wasSlow: false), of: local) }
+        #expect(service.targets[0].hasFailed && !service.isAbandoned(local, isHealthyElsewhere: true))
+        _ = service.record(.dial(failure: "refused"), of: local)
+        #expect(service.isAbandoned(local, isHealthyElsewhere: true))
     }
 
     @Test func connectionsAreAbandonedOnlyOnAFailedTargetWhileAHealthyOneExists() throws {

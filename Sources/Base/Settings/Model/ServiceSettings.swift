@@ -21,9 +21,11 @@ package struct ServiceSettings: Sendable, Equatable {
         self.targets = targets
     }
 
-    /// Whether the target gets a check of which its program notices nothing.
+    /// Whether the target gets a check of which its program notices nothing. Another machine's firewall would count the checks,
+    /// and `ufw limit` lock this one out.
     package func isCheckedHalfOpen(_ target: TargetAddress) -> Bool {
-        self.health.kind == .passive && self.health.isDefault && self.portProtocol == .tcp && target.hostPort != nil
+        let isLoopback: Bool = target.hostPort.map { $0.address?.isLoopback ?? ($0.host == .name("localhost")) } ?? false
+        return isLoopback && self.health.kind == .passive && self.health.isDefault && self.portProtocol == .tcp
     }
 }
 

@@ -11,6 +11,8 @@ struct ServiceState: Sendable {
         fileprivate var tracker: HealthTracker
         /// Whether the last check took longer than `slowAfter`, or the running one already has.
         fileprivate var isSlow = false
+        /// Whether a stream's dial has failed since the last success.
+        fileprivate var hasFailedCaller: Bool = false
 
         /// Enough checks or dials in a row have failed.
         var hasFailed: Bool { !self.tracker.isHealthy }
@@ -83,9 +85,11 @@ struct ServiceState: Sendable {
         case .check(let failure, let wasSlow):
             _ = self.targets[index].tracker.record(failure: failure)
             self.targets[index].isSlow = wasSlow
+            if failure == nil { self.targets[index].hasFailedCaller = false }
         case .checkIsSlow: self.targets[index].isSlow = true
         case .dial(let failure) where self.settings.health.kind == .passive:
             _ = self.targets[index].tracker.record(failure: failure)
+            self.targets[index].hasFailedCaller = failure != nil
         case .dial: break
         case .missing: self.targets[index].tracker.fail("the socket does not exist")
         }
@@ -96,6 +100,11 @@ struct ServiceState: Sendable {
     /// - Parameter address: nil if it is not known, as for a connection that was taken over from another process.
     func isAbandoned(_ address: TargetAddress?, isHealthyElsewhere: Bool) -> Bool {
         self.settings.health.resetAfter > .zero && (self.isHealthy || isHealthyElsewhere)
-            && self.targets.allSatisfy { $0.hasFailed || (address != nil && $0.address != address) }
+            && self.targets.allSatisfy { self.isLost($0) || (address != nil && $0.address != address) }
+    }
+
+    /// A check that nobody has asked for ends no connection: a program that is stopping closes its listener first.
+    private func isLost(_ target: Target) -> Bool {
+        target.hasFailed && (target.hasFailedCaller || !self.settings.isCheckedHalfOpen(target.address))
     }
 }
