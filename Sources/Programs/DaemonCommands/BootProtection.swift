@@ -15,6 +15,8 @@ struct BootProtection {
 
     /// For `--protect`.
     func run() throws {
+        // A restart of the unit has to wait: the next run would take a table without its routes for complete.
+        signal(SIGTERM, SIG_IGN)
         do { try self.install() } catch {
             FileHandle.standardError.write(Data("cannot protect the node network: \(error)\n".utf8))
             throw ExitCode(69)

@@ -112,6 +112,10 @@ def test_the_firewalls_service_leaves_the_node_network_closed(boot, debs, direct
     for name, role in ("w1", "client"), ("c1", "server"):
         machine = machines[name]
         assert "nftables" not in machine.run("systemctl", "show", "--property=After", f"gotunnel-{role}-protect"), "a boot cycle"
+        override = machine.path("/etc/systemd/system/nftables.service.d/override.conf")
+        override.parent.mkdir(exist_ok=True)
+        override.write_text("[Service]\nExecReload=\nExecReload=/usr/sbin/nft flush ruleset\n")
+        machine.run("systemctl", "daemon-reload")
         changes = [f"systemctl {verb} nftables" for verb in ("start", "reload", "restart", "stop")]
         for change in *changes, f"systemctl stop gotunnel-{role}", *changes:
             machine.run("sh", "-ec", f"systemctl reset-failed; {change}")
