@@ -51,8 +51,9 @@ package struct NetlinkSocket: ~Copyable, Sendable {
         return code == 0
     }
 
-    /// Passes the body of each object to `read`. A table that does not exist is empty.
-    func dump(_ message: NetlinkMessage, _ read: (ArraySlice<UInt8>) -> Void) throws(KernelError) {
+    /// Passes the body of each object to `read`.
+    /// - Parameter mayBeAbsent: a table that does not exist is empty.
+    func dump(_ message: NetlinkMessage, mayBeAbsent: Bool = true, _ read: (ArraySlice<UInt8>) -> Void) throws(KernelError) {
         var message = message
         message.flags |= NLM_F_ROOT | NLM_F_MATCH
         try self.send(message.encoded())
@@ -60,7 +61,9 @@ package struct NetlinkSocket: ~Copyable, Sendable {
         try self.receive { answer in
             if let end = answer.code { code = end } else { read(answer.body) }
         }
-        guard code == 0 || code == ENOENT else { throw KernelError("read the network configuration", errno: code) }
+        guard code == 0 || (code == ENOENT && mayBeAbsent) else {
+            throw KernelError("read the network configuration", errno: code)
+        }
     }
 
     /// Sends the messages in one datagram. An answer's `sequence` is the index of its message.

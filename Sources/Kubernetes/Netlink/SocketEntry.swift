@@ -46,7 +46,8 @@ package struct SocketEntry: Sendable {
         for family in [AddressFamily.ipv4, .ipv6] {
             let anySocket = [UInt8](repeating: 0, count: MemoryLayout<inet_diag_sockid>.size)
             let header: [UInt8] = [family.code, transport.rawValue, 0, 0] + [UInt8].host(mask) + anySocket
-            try socket.dump(NetlinkMessage(type: UInt16(SOCK_DIAG_BY_FAMILY), header: header)) { body in
+            // ENOENT says that the kernel cannot list this protocol, and not that it has no such socket.
+            try socket.dump(NetlinkMessage(type: UInt16(SOCK_DIAG_BY_FAMILY), header: header), mayBeAbsent: false) { body in
                 if let entry = SocketEntry(body, family) { found.append(entry) }
             }
         }

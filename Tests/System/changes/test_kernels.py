@@ -1,9 +1,11 @@
 """On a kernel that lacks a feature, join either works, or names it and changes nothing."""
 
+import socket
+
 import pytest
 from tunnelkit import commands, kubeapi
 from tunnelkit.commands import wait_for
-from tunnelkit.hosts import TRANSFER_PORT, ask, ruleset, run
+from tunnelkit.hosts import TRANSFER_PORT, ask, ruleset, run, serve
 
 from clusters.apiserver import CLUSTER_IP, Client
 from support import ROOT
@@ -102,3 +104,13 @@ def test_a_daemon_without_policy_routing_adds_no_route(world, without):
     assert not run("w1", "ip route show type local")
     assert ask("w1", C1, TRANSFER_PORT).startswith("c1 ")
     world.must("w1", "leave")
+
+
+def test_a_worker_keeps_the_udp_programs_of_a_controller_that_cannot_list_them(world, without):
+    serve("c1", 123)
+    world["c1"].stop()
+    world["c1"].launcher += without("udp_diag")
+    world["c1"].start()
+    world.join("w1")
+    wait_for("w1 has heard of every port", lambda: f"to {C1} ipproto udp dport 32768-" in run("w1", "ip rule"))
+    assert ask("w1", C1, 123, socket.SOCK_DGRAM) == "c1 198.51.100.11"

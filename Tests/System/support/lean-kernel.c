@@ -1,8 +1,9 @@
 // Preloaded, this makes the kernel answer as one that lacks what $LACKS names: "rules" for policy routing, "rules6" for that of
-// IPv6, "netfilter", "tun", "chain" for nftables' chains of the type nat, or one of its expressions, such as "socket".
+// IPv6, "netfilter", "tun", "udp_diag", "chain" for nftables' chains of the type nat, or one of its expressions, like "socket".
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/rtnetlink.h>
 #include <stdarg.h>
@@ -65,6 +66,10 @@ ssize_t send(int file, const void *data, size_t size, int flags) {
     if (protocol == NETLINK_ROUTE && lacks("rules")) drop_policy_routing((struct nlmsghdr *)bytes);
     // The family is the first byte of a route's and of a rule's message.
     if (protocol == NETLINK_ROUTE && lacks("rules6") && bytes[NLMSG_HDRLEN] == AF_INET6) drop_policy_routing((struct nlmsghdr *)bytes);
+    // The protocol is the second byte of the request. No kernel can list the sockets of the experimental 253.
+    if (protocol == NETLINK_SOCK_DIAG && lacks("udp_diag") && bytes[NLMSG_HDRLEN + 1] == IPPROTO_UDP) {
+        bytes[NLMSG_HDRLEN + 1] = (char)253;
+    }
     if (protocol == NETLINK_NETFILTER) {
         if (lacks("chain")) misspell(bytes, size, NFTA_CHAIN_TYPE, "nat");
         else misspell(bytes, size, NFTA_EXPR_NAME, getenv("LACKS"));
