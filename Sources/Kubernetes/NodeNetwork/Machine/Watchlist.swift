@@ -12,7 +12,10 @@ struct Watchlist: Sendable {
         var addresses: [IPAddress] = assignments.flatMap(\.nonWorkers) + input.links.addresses + input.assignment.closedOverlays
         addresses += AddressFamily.all(hasIPv6: true).map(\.anyOnTheInternet)
         var ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range) + input.statedPodCIDRs
-        if input.isWorker { ranges += input.assignment.serviceRanges + input.offers.map(\.subnet) }
+        if input.isWorker {
+            ranges += input.assignment.serviceRanges + input.offers.map(\.subnet)
+            ranges += assignments.flatMap(\.nonWorkers).filter(\.isPrivateOrUniqueLocal).map(\.usualLAN)
+        }
         self.ranges = RangeSet(ranges + addresses.map { CIDR($0) })
     }
 
