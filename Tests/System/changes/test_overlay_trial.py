@@ -84,6 +84,12 @@ def test_no_first_worker_while_a_node_has_no_way_to_it(site):
     assert "no way to the workers" in faults(site, options=())
 
 
+def test_a_later_node_without_a_way_is_reported_unasked(site):
+    site.join("w1")
+    add_node_without_gotunnel(site)
+    wait_for("nodes reports it", lambda: "no way to the workers" in site.must("c1", "nodes"))
+
+
 def test_an_isolated_node_gets_no_packet_that_it_would_answer_unencrypted(site):
     add_node_without_gotunnel(site)
     site.set_settings("kubernetes: {isolated_nodes: [n1]}")

@@ -7,6 +7,7 @@ struct NodeListing {
     struct OtherNode {
         let name: String
         let address: String?
+        var isCutOff: Bool = false
     }
 
     let status: ServerStatus
@@ -191,6 +192,11 @@ struct NodeListing {
         row.nodeAddress = node.address
         row.path = "no tunnel"
         row.findings = problems[node.address ?? ""] ?? []
+        if node.isCutOff, row.findings.isEmpty {
+            let remedy: String =
+                "run gotunnelctl invite \(node.name) --node-ip \(node.address ?? "ADDRESS"), or see gotunnelctl doctor"
+            row.findings = [Self.finding("it has no way to the workers, and sends their packets to its default route; \(remedy)")]
+        }
         row.hasBrokenRoute = !row.findings.isEmpty
         return row
     }

@@ -80,8 +80,9 @@ struct ServerAdmin: AdminSource {
         listing.subnets = Dictionary(grouping: try await self.subnets(), by: \.worker)
         let controllers: [String] = [self.shared.name] + listing.status.members + listing.status.peers.map(\.name)
         for name in controllers { listing.controllerAddresses[name] = self.locator.address(ofServer: name)?.description }
+        let cutOff: Set<String> = self.shared.routing.nodes?.cutOffNodes.current ?? []
         listing.others = self.locator.nodesWithoutDaemon(besides: Set(controllers + listing.workers.map(\.name))).map {
-            NodeListing.OtherNode(name: $0.name, address: $0.address?.description)
+            NodeListing.OtherNode(name: $0.name, address: $0.address?.description, isCutOff: cutOff.contains($0.name))
         }
         return listing.rows
     }

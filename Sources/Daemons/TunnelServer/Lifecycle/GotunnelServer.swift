@@ -158,6 +158,8 @@ package final class GotunnelServer: Service {
     private func serveAndDrain() async {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.fleet.run() }
+            let prober = OverlayProber(shared: self.shared, inquiries: self.enrolment.inquiries)
+            tasks.addTask { await WayBackWatch(prober: prober).run() }
             // This starts last, because it may wait for the peers.
             let nodeNetwork: Task<Void, Never>? = await self.nodeNetwork.start()
             // A server that is cancelled stops in the same order.

@@ -39,6 +39,8 @@ final class NodeDirectory: Sendable {
     let introducer = Introducer()
     let offers = OfferDesk()
     let legs = Live(RelayLegs())
+    /// The Nodes without a daemon that had no way to the workers at their last trial.
+    let cutOffNodes = Live<Set<String>>([])
     private let table = Mutex(NodeTable())
     private let state = Mutex(State())
 
