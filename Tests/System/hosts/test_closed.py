@@ -567,26 +567,3 @@ def test_udp_replies_reach_a_controller_whose_server_is_stopped(world):
         assert {ask(name, world.node("w1"), TRANSFER_PORT, socket.SOCK_DGRAM).split()[0] for _ in range(20)} == {"w1"}
         world[name].start()
         world.wait_for_links("w1", 3)
-
-
-def test_a_call_to_a_service_beside_the_controllers_does_not_reach_the_provider(world):
-    world.site("office", "203.0.113.5", c1="10.0.0.11", db="10.0.0.50")
-    run("office", "nft add rule ip nat in ip daddr 203.0.113.5 tcp dport 17000 dnat to 10.0.0.11")
-    world.site("home", HOME, w1=W1_LAN)
-    world.start_kubernetes("c1")
-    world.machine("c1", "server").set_up("init", "--kubeconfig", world.directory / "admin.yaml", "--advertise", "203.0.113.5",
-                                         "--yes")
-    world.join("w1")
-    world.wait_until_connected("w1", "c1")
-    flannel.start_with_pods(world, "c1", "w1")
-    put_service(world, "db", "10.96.0.25")
-    nft(world, "w1", """table ip proxy {
-        chain in { type nat hook prerouting priority -100; ip daddr 10.96.0.25 dnat to 10.0.0.50; }; }""")
-    wait_for("w1 knows the Service", lambda: "10.96.0.25" in run("w1", "ip route show table all"))
-    with counting(INTERNET, "prerouting", "ip daddr 10.0.0.50") as leaked:
-        assert answers("w1-pod", "10.96.0.25", timeout=SILENCE) == "TimeoutError"
-        assert leaked() == 0
-    wait_for("routes names it",
-             lambda: answers("w1-pod", "10.96.0.25", timeout=SILENCE) and "lan_hosts" in world.must("w1", "routes"))
-    world.set_settings(f"kubernetes: {{lan_hosts: [{{address: 10.0.0.50, ports: [{TRANSFER_PORT}]}}]}}")
-    wait_for("the remedy works", lambda: answers("w1-pod", "10.96.0.25") == "db")

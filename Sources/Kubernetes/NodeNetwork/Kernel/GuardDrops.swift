@@ -33,12 +33,9 @@ struct GuardDrops: Sendable {
         guard !self.recent.counts.isEmpty else { return [] }
         let entries: [TunnelList.Entry] = [state.ipv4, state.ipv6].flatMap { $0?.list.entries ?? [] }
         let listed = RangeSet(entries.flatMap { $0.ranges + $0.keptRanges })
-        let distant = RangeSet([state.ipv4, state.ipv6].flatMap { $0?.list.ways.distantLANs ?? [] })
         var counts: [Group: Int] = [:]
         for (key, count) in self.recent.counts {
-            let isListed: Bool = listed.contains(key.destination)
-            let isEndpoint: Bool = key.kind == .other && !isListed && distant.contains(key.destination)
-            let cause: String = isEndpoint ? Self.endpointCause : Self.cause(of: key, isListed: isListed, state.input)
+            let cause: String = Self.cause(of: key, isListed: listed.contains(key.destination), state.input)
             counts[Group(destination: key.destination, cause: cause), default: 0] += count
         }
         let sorted: [(key: Group, value: Int)] = counts.sorted {
@@ -55,10 +52,6 @@ struct GuardDrops: Sendable {
         let destination: IPAddress
         let cause: String
     }
-
-    private static let endpointCause: String =
-        "it is beside the controllers, and lan_hosts does not list it; if a Service leads there, add it with "
-        + "gotunnelctl settings edit"
 
     private static func cause(of key: Key, isListed: Bool, _ input: NodeInput) -> String {
         if isListed {

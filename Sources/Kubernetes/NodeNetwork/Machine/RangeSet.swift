@@ -44,7 +44,4 @@ extension CIDR {
 extension IPAddress {
     /// Whether the internet does not route it.
     var isPrivateOrUniqueLocal: Bool { self.isPrivate || self.isUniqueLocal }
-
-    /// The subnet that a machine with this address has in most LANs.
-    var usualLAN: CIDR { CIDR(around: self, length: self.isIPv6 ? 64 : 24) }
 }

@@ -12,10 +12,7 @@ struct Watchlist: Sendable {
         var addresses: [IPAddress] = assignments.flatMap(\.nonWorkers) + input.links.addresses + input.assignment.closedOverlays
         addresses += AddressFamily.all(hasIPv6: true).map(\.anyOnTheInternet)
         var ranges: [CIDR] = assignments.flatMap(\.ranges) + input.assignment.lanHosts.map(\.range) + input.statedPodCIDRs
-        if input.isWorker {
-            ranges += input.assignment.serviceRanges + input.offers.map(\.subnet)
-            ranges += assignments.flatMap(\.nonWorkers).filter(\.isPrivateOrUniqueLocal).map(\.usualLAN)
-        }
+        if input.isWorker { ranges += input.assignment.serviceRanges + input.offers.map(\.subnet) }
         self.ranges = RangeSet(ranges + addresses.map { CIDR($0) })
     }
 

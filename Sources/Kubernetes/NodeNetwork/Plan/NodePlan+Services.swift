@@ -6,7 +6,8 @@ import Support
 /// While kube-proxy has no rule for a ClusterIP, as after `nft flush ruleset`, a worker's packets for it would follow the default
 /// route. They are routed into the device instead, and dropped.
 extension NodePlan {
-    /// A prefix length of IPv4.
+    /// Prefix lengths of IPv4.
+    private static let usualLAN = 24
     private static let widestLAN = 16
     /// Of the widest Service CIDR that is usual, as of kubeadm's 10.96.0.0/12.
     private static let serviceHostBits = 20
@@ -15,7 +16,7 @@ extension NodePlan {
     /// about where machines are.
     var serviceRanges: [CIDR] {
         let own: [CIDR] = self.machineAddresses.map {
-            $0.subnet.length >= Self.widestLAN ? $0.subnet : $0.address.usualLAN
+            $0.subnet.length >= Self.widestLAN ? $0.subnet : CIDR(around: $0.address, length: Self.usualLAN)
         }
         let machines = RangeSet(own + (self.ownAddresses + self.machines).map { CIDR($0) })
         return self.input.assignment.serviceRanges.filter { AddressFamily($0.network) == self.family }

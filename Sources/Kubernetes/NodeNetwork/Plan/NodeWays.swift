@@ -26,9 +26,6 @@ struct NodeWays: Sendable {
     /// that is only forwarded or has changed, and without a link the worker could never learn it.
     private(set) var vpnPorts: [IPAddress: [Traffic]] = [:]
 
-    /// The LANs of the private Nodes to which the default route does not lead, less what the worker has another route to. Sorted.
-    private(set) var distantLANs: [CIDR] = []
-
     /// What the worker's routes and links have shown; nil while it is offline, as early at boot.
     private(set) var observed: Observations?
 
@@ -57,7 +54,6 @@ struct NodeWays: Sendable {
         if knowsItsWays { self.observed = Observations() }
         let controllers = Set(plan.assignment.controllers)
         let nodes: [IPAddress] = plan.otherNodes.filter { !plan.localAddresses.contains($0) }
-        var lans: Set<CIDR> = []
         for node in nodes.filter(controllers.contains) + nodes.filter({ !controllers.contains($0) }) {
             let isByDefaultRoute: Bool = !routed.contains(node) && !nullRouted.contains(node)
             let hasOwnWay: Bool =
@@ -76,7 +72,6 @@ struct NodeWays: Sendable {
                 self.partial.append(node)
             } else if !hasOwnWay {
                 self.whole.append(node)
-                if isByDefaultRoute { lans.insert(node.usualLAN) }
                 if isByDefaultRoute, controllers.contains(node) { self.untriedPrograms[node] = programs }
             } else if let programs, self.programs.count < Self.reportLimit {
                 self.whole.append(node)
@@ -91,7 +86,6 @@ struct NodeWays: Sendable {
                 }
             }
         }
-        self.distantLANs = lans.sorted(by: CIDR.precedes).flatMap { $0.subtracting(routed.intersection($0)) }
     }
 
     /// An answer at any of these shows that the default route leads into the controllers' network.

@@ -79,7 +79,6 @@ extension NodeRules {
             rules += afterFirstPacket.map { way + [.answeredAt(family.own, isReply: false)] + $0 + [Self.leak] }
         }
         rules += Self.exemptions(for: family.list.clearPaths(family.plan.facts), family.family)
-        rules += self.distantEndpointRules(family)
         // `listed` would replace the mark by which a CNI tells a pod's caller.
         if let kept = family.ownRoutes {
             rules += self.roles.rules(
@@ -89,14 +88,6 @@ extension NodeRules {
         let isListed = Statement.destination(in: family.listed)
         rules += self.unlistedInterfaces.map { [.inputInterface($0), isListed, .jump("bypassed")] }
         return rules + [[isListed, .jump("listed")], [isListed, self.isMarked, Self.leak]]
-    }
-
-    /// A call to a Service whose endpoint is a database beside the controllers would follow the default route to the provider.
-    private func distantEndpointRules(_ family: Family) -> [Ruleset.Rule] {
-        let lans = Ruleset.NamedSet("distant_lans", family.family, ranges: family.list.ways.distantLANs)
-        guard let services = family.services, lans.count != 0 else { return [] }
-        let call: Ruleset.Rule = [.destination(in: lans), .destinationNAT, .originalDestination(in: services), .unanswered]
-        return self.waysOut(family).map { call + $0 + [Self.leak] }
     }
 
     /// A public entry of `lan_hosts` is meant to be reached over the internet. What kube-proxy sends on is the controller's own
