@@ -88,6 +88,9 @@ def test_a_later_node_without_a_way_is_reported_unasked(site):
     site.join("w1")
     add_node_without_gotunnel(site)
     wait_for("nodes reports it", lambda: "no way to the workers" in site.must("c1", "nodes"))
+    run("n1", "ip route add 198.19.0.0/16 via 10.0.0.11")
+    site.must("w1", "join")
+    assert "no way to the workers" not in site.must("c1", "nodes")
 
 
 def test_an_isolated_node_gets_no_packet_that_it_would_answer_unencrypted(site):

@@ -193,9 +193,8 @@ struct NodeListing {
         row.path = "no tunnel"
         row.findings = problems[node.address ?? ""] ?? []
         if node.isCutOff, row.findings.isEmpty {
-            let remedy: String =
-                "run gotunnelctl invite \(node.name) --node-ip \(node.address ?? "ADDRESS"), or see gotunnelctl doctor"
-            row.findings = [Self.finding("it has no way to the workers, and sends their packets to its default route; \(remedy)")]
+            let causes: String = "it lacks a route to node_cidr, or its firewall drops TCP 10250 from there"
+            row.findings = [Self.finding("it has no way to the workers: \(causes); gotunnelctl doctor has the remedies")]
         }
         row.hasBrokenRoute = !row.findings.isEmpty
         return row

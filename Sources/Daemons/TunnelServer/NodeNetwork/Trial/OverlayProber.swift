@@ -54,7 +54,7 @@ struct OverlayProber: Sendable {
         return node.outcomes.isEmpty ? Self.noTime : "they run no gotunnel, and answer no controller"
     }
 
-    /// Nil if there is no Node without a daemon.
+    /// Nil if there is no Node without a daemon. `gotunnelctl nodes` then shows the result too.
     /// - Parameter client: its own Node needs no way to it.
     func wayBack(besides client: String?) async -> WayBackVerdict? {
         guard let range = self.shared.settings.current.kubernetes?.nodeCIDR else { return nil }
@@ -85,6 +85,7 @@ struct OverlayProber: Sendable {
                 for (index, outcome) in zip(call.indices, answer.outcomes ?? []) { nodes[index].outcomes.append(outcome) }
             }
         }
+        self.shared.routing.nodes?.cutOffNodes.replace(with: Set(nodes.filter(\.isCutOff).map(\.name)))
         return WayBackVerdict(nodes: nodes, range: range)
     }
 
