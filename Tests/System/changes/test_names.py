@@ -26,7 +26,11 @@ def test_a_new_worker_gets_no_name_that_another_machine_has(world):
     assert "c1 is already the name of a controller" in refusal("c1")
     assert "another machine's Node, at 192.168.1.11" in refusal("w1")
 
-    world.machine("w1", "client").set_up("join", invitation)
+    kubeconfig = world.machine("w1", "client").root / "var/lib/rancher/k3s/agent/kubelet.kubeconfig"
+    assert "another machine's Node" in world.type("w1", "join", invitation, "--name", "w1").stderr, "an address is no proof"
+    kubeconfig.parent.mkdir(parents=True)
+    kubeconfig.touch()
+    world["w1"].set_up("join", invitation)
     assert "has already joined" in refusal("w1")
     shown, code = answer(c1.command("invite", "w1", "--replace"), "n")
     assert ("w1 is online" in shown, code) == (True, DECLINED)
